@@ -166,6 +166,10 @@ class FileSystem {
 
   // Attributes.
   Task<Result<Inode>> get_attributes(InodeId inode);
+  // From now on, a directory that several clients are changing costs no request. Lookups and get_attributes()
+  // then estimate its times and size, may omit its parent, and show one link (is_estimate).
+  void share_directories();
+  Task<Result<Inode>> get_exact_attributes(InodeId inode);
   // Up to 1024 regular files, with one request to each shard. Nothing for one that needs get_attributes().
   Task<std::vector<std::optional<LeasedFile>>> leased_files(std::vector<InodeId> inodes);
   Task<Result<Inode>> set_attributes(InodeId inode, AttributeChange change);

@@ -132,6 +132,9 @@ class LockWait {
   virtual bool cancelled() const = 0;
 };
 
+// See FileSystem::share_directories(). Any other directory has two links or more, or none.
+inline bool is_estimate(const Inode& inode) { return inode.type == FileType::directory && inode.nlink == 1; }
+
 struct LeaseStats {
   u64 held = 0;
   u64 recalls = 0;        // received
@@ -139,6 +142,9 @@ struct LeaseStats {
   u64 sessions_lost = 0;
   InodeId last_recalled{};
   u64 range_writes = 0;  // buffered under range leases
+  u64 returned_in_bulk = 0;
+  u64 shared_held = 0;     // directories and fragments
+  u64 shared_changes = 0;  // creates and unlinks under delegated names
 };
 
 // Totals of inodes that were fetched before an application asked for them.

@@ -7,12 +7,24 @@
 
 namespace claudefs::meta {
 
+struct EntryClaim {
+  InodeId directory{};
+  std::string name;
+  bool changes = false;
+};
+
 struct Claims {
-  bool covered = false;          // leases matter for this request
-  std::vector<InodeId> changes;  // nobody else may hold a lease
-  std::vector<InodeId> reads;    // nobody else may hold a write lease
-  SessionId session{};           // the session that the request belongs to, if it is not the sender's
-  std::vector<InodeId> named;    // inodes that the request itself names
+  bool covered = false;             // leases matter for this request
+  std::vector<InodeId> changes;     // nobody else may hold a lease
+  std::vector<InodeId> reads;       // nobody else may hold a write lease
+  SessionId session{};              // the session that the request belongs to, if it is not the sender's
+  std::vector<InodeId> named;       // inodes that the request itself names
+  std::vector<EntryClaim> entries;  // nobody else may have these names delegated
+  // A directory is here once for each of its claims above that shared leases allow.
+  std::vector<InodeId> beside_shared;
+
+  // The directories among `inodes` (`changes` or `reads`) on which no session may hold a shared lease.
+  std::vector<InodeId> whole_directories(const std::vector<InodeId>& inodes) const;
 };
 
 // Collects the claims of one request. Uses the applied state, so the inode behind a name may be another one
@@ -33,9 +45,14 @@ class ClaimCollector {
   // These do not check that the session may use the inode.
   void read_without_right(InodeId inode) { add(claims_.reads, inode); }
   void change_without_right(InodeId inode) { add(claims_.changes, inode); }
-  void read_behind(InodeId parent, const std::string& name) { add(claims_.reads, behind(parent, name)); }
+  // Shared leases allow the next four: docs/architecture/shared-directories.md.
+  void read_xattrs(InodeId inode);
+  void read_entry(InodeId parent, const std::string& name);  // checks no right to use `parent`
+  void change_entry(InodeId parent, const std::string& name);
+  // The reply must leave out a directory that may not be shown.
+  void read_behind(InodeId parent, const std::string& name);
   void change_name(InodeId parent, const std::string& name) {
-    change(parent);
+    change_entry(parent, name);
     add(claims_.changes, behind(parent, name));
   }
   void cover() { claims_.covered = true; }
@@ -46,6 +63,7 @@ class ClaimCollector {
  private:
   InodeId behind(InodeId parent, const std::string& name) const;
   void add(std::vector<InodeId>& to, InodeId inode);
+  bool add_beside_shared(std::vector<InodeId>& to, InodeId inode);  // false: no directory of this shard
   const ReadContext& state_;
   Claims claims_;
 };
@@ -56,6 +74,9 @@ inline constexpr auto claims_change =
     [](ClaimCollector& out, const auto& op) { (out.change(op.*Members), ...); };
 template <auto... Members>
 inline constexpr auto claims_read = [](ClaimCollector& out, const auto& op) { (out.read(op.*Members), ...); };
+template <auto Parent, auto Name>
+inline constexpr auto claims_new_entry =
+    [](ClaimCollector& out, const auto& op) { out.change_entry(op.*Parent, op.*Name); };
 // For operations that are not about inodes, or whose inodes nobody can hold a lease on.
 struct ClaimsNothing {};
 inline constexpr ClaimsNothing claims_nothing;

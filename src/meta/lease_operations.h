@@ -50,7 +50,7 @@ struct FreeLeftLocks {
   SessionId session{};
   static auto fields(auto& self) { return field_list(self.session); }
 };
-// Returns the attributes and grants a lease. stale
+// Returns the attributes and grants a lease. stale; conflict: clients share the directory
 struct AcquireLease {
   static constexpr u16 kKind = 0x0162;
   using Reply = InodeReply;

@@ -31,6 +31,7 @@ constexpr UnitTest kUnitTests[] = {
     {"replay_", "test_simulator", "OutageJobs.the_oracle_notices_seeded_bugs"},
     {"range_leases_", "test_simulator", "SharedFiles.*", true},
     {"bulk_recall_", "test_client", "BulkRecallTest.*", true},
+    {"sharing_", "test_client", "SharedLeasesTest.*:SplitSharedLeasesTest.*", true},
     {"snapshot_", "test_simulator", "SnapshotJobs.*", true},
     {"feed_", "test_simulator", "SnapshotJobs.*", true},
     {"site_mixes_journals", "test_simulator", "TwoSites.keep_a_journal*", true},

@@ -42,6 +42,9 @@ void Jobs::begin(sim::RandomStream random) {
   if (random.chance(250'000))
     retention_jobs_.emplace_back(cluster_, name + "-retention", sim::RandomStream(random.next(), "retention"),
                                  complain);
+  if (random.coin())
+    shared_jobs_.emplace_back(cluster_, name + "-shared", sim::RandomStream(random.next(), "shared"),
+                              complain);
 }
 
 void Jobs::leave() {
@@ -51,6 +54,7 @@ void Jobs::leave() {
   outage_jobs_.clear();
   snapshot_jobs_.clear();
   retention_jobs_.clear();
+  shared_jobs_.clear();
 }
 
 // With names=sync, so that all is durable and the servers spread the directories over the shards.

@@ -9,6 +9,7 @@
 #include "simulator/job_tree.h"
 #include "simulator/outage_job.h"
 #include "simulator/retention_job.h"
+#include "simulator/shared_directory_job.h"
 #include "simulator/snapshot_job.h"
 #include "simulator/workload.h"
 
@@ -48,6 +49,7 @@ class Jobs {
   std::deque<OutageJob> outage_jobs_;
   std::deque<SnapshotJob> snapshot_jobs_;
   std::deque<RetentionJob> retention_jobs_;
+  std::deque<SharedDirectoryJob> shared_jobs_;
   u64 begun_ = 0;
 };
 

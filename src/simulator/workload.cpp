@@ -276,7 +276,7 @@ runtime::Task<Outcome> Workload::call(Client* client, const Operation* op) {
     case Verb::lookup:
       co_return outcome_of(co_await client->kernel->lookup(op->inode, op->name).result());
     case Verb::get_attributes:
-      co_return outcome_of(co_await files.get_attributes(op->inode).result());
+      co_return outcome_of(co_await files.get_exact_attributes(op->inode).result());
     case Verb::create:
       co_return outcome_of(co_await files.make_node(node).result());
     case Verb::make_directory:

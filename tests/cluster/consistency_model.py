@@ -3,6 +3,7 @@
 A file is an array of cells. Each write fills whole cells with a value that no other write has, so a read names the
 writes that it has seen. A read must show a write that was the latest when it began, or one that overlaps it.
 """
+import bisect
 import collections
 import dataclasses
 import itertools
@@ -31,7 +32,7 @@ def cells_of(data):
 
 @dataclasses.dataclass
 class Op:
-    kind: str  # write, append, truncate, read, chmod, lock, create, claim or error
+    kind: str  # write, append, truncate, read, chmod, lock, create, claim, error; of a directory: see below
     file: str
     begin: float
     end: float
@@ -167,6 +168,35 @@ def shared_locks(ops):
         holders.append(op)
 
 
+def wrong_names(ops):
+    """Each name is made once and removed at most once. A `find` looks for one name, and a `list` for all."""
+    made, removed = ({op.value: op for op in ops if op.kind == kind} for kind in ("make", "remove"))
+    for look in (op for op in ops if op.kind in ("find", "list")):
+        seen = set(look.cells)
+        for name in made if look.kind == "list" else {look.value} & made.keys():
+            make, remove = made[name], removed.get(name)
+            if name not in seen and make.end < look.begin and (not remove or remove.begin > look.end):
+                yield Violation(f"the name {name} is missing", [make, look])
+            if name in seen and remove and remove.end < look.begin:
+                yield Violation(f"the name {name} is still there", [remove, look])
+
+
+def wrong_mtimes(ops):
+    """Compares each `mtime`, whose `count` is in nanoseconds, with the one before on its mount."""
+    changes = sorted((op for op in ops if op.kind in ("make", "remove")), key=lambda op: op.begin)
+    begins = [op.begin for op in changes]
+    stats = sorted((op for op in ops if op.kind == "mtime"), key=lambda op: (op.client, op.begin))
+    for earlier, later in itertools.pairwise(stats):
+        if earlier.client != later.client or earlier.end >= later.begin:
+            continue
+        between = changes[bisect.bisect(begins, earlier.end):bisect.bisect(begins, later.begin)]
+        missed = [op for op in between if op.end < later.begin]
+        if later.count < earlier.count:
+            yield Violation("a directory's mtime runs backwards", [earlier, later])
+        elif later.count == earlier.count and missed:
+            yield Violation("a directory's mtime misses a change", [earlier, missed[0], later])
+
+
 def violations(history):
     """Also yields those that the manual lists as exceptions, with `is_exempt`."""
     by_file = collections.defaultdict(list)
@@ -178,6 +208,8 @@ def violations(history):
         if claims and sum(op.value == "won" for op in claims) != 1:
             yield Violation("an exclusive create has not exactly one winner", claims)
         yield from shared_locks(ops)
+        yield from wrong_names(ops)
+        yield from wrong_mtimes(ops)
         misplaced = list(place_appends(ops))
         yield from misplaced
         if not misplaced:

@@ -233,6 +233,43 @@ class ShrinkingWorker(KernelWorker):
         return {self.change_or_read: 1}
 
 
+class DirectoryWorker(KernelWorker):
+    """All create and remove files in one directory, so fast that their mounts share it."""
+
+    def open_files(self):
+        pass
+
+    def make(self):
+        with self.record("make", ".", value=self.new_value()) as op:
+            with open(f"{self.top}/{op['value']}", "xb") as file:
+                file.write(content_of(op["value"]))
+            self.made.append(op["value"])
+
+    def remove(self):
+        if self.made:
+            with self.record("remove", ".", value=self.made.pop(0)) as op:
+                os.unlink(f"{self.top}/{op['value']}")
+
+    def find(self):
+        name = f"{self.random.randrange(6)}.{max(1, self.values + self.random.randrange(-20, 5))}"
+        with self.record("find", ".", value=name) as op, contextlib.suppress(FileNotFoundError):
+            os.stat(f"{self.top}/{name}")
+            op["cells"] = [name]
+
+    def list_names(self):
+        with self.record("list", ".") as op:
+            op["cells"] = os.listdir(self.top)
+
+    def stat_directory(self):
+        with self.record("mtime", ".") as op:
+            op["count"] = os.stat(self.top).st_mtime_ns
+
+    def actions(self):
+        self.made = []
+        return {self.make: 30, self.remove: 25, self.find: 10, self.stat_directory: 15, self.claim: 2,
+                self.list_names: 0.3}
+
+
 class LibraryWorker(Worker):
     def __init__(self, setup):
         import claudefs
@@ -262,4 +299,5 @@ class LibraryWorker(Worker):
 
 if __name__ == "__main__":
     given = json.loads(sys.argv[1])
-    {"library": LibraryWorker, "kernel": KernelWorker, "shrinking": ShrinkingWorker}[given["worker"]](given).run()
+    {"library": LibraryWorker, "kernel": KernelWorker, "shrinking": ShrinkingWorker,
+     "directory": DirectoryWorker}[given["worker"]](given).run()

@@ -21,14 +21,14 @@ from pathlib import Path
 from consistency_model import CELL, ZEROS, Op, cells_of, content_of, violations
 from consistency_worker import KINDS, ROUND_SECONDS, WHOLE
 from lib import (HERE, IS_ROOT, ROOT, Playground, Skip, call, check, claudefs, enter_own_network, guest_command, must,
-                 tail)
+                 tail, wait_for)
 from s3_gateways import S3Gateway
 from snapshot_tools import snapshot
 from test_libraries import environment
 from test_nfs import Gateway, export
 
 SCENARIO = {"area": "client", "limit": 1200,
-            "gate": ["model", "calm", "shrinking", "dirty_mapping", "extended_twice", "faults"]}
+            "gate": ["model", "calm", "shrinking", "dirty_mapping", "extended_twice", "shared_directory", "faults"]}
 PROCESSES_PER_MOUNT = 3
 
 
@@ -48,7 +48,12 @@ def model():
                   [write(0, "x"), write(2, "y"), read(2.5, torn)]):
         check(not found(*right), f"a right history is refused: {found(*right)}")
     cut, lock = Op("truncate", "f", 2, 3, "a"), Op("lock", "f", 0, 2, count=1)
+    make, remove = write(2, "x", kind="make"), write(4, "x", kind="remove")
     for promise, wrong in (
+            ("missing", [make, Op("find", "f", 4, 5, value="x")]),
+            ("still there", [make, remove, Op("list", "f", 6, 7, cells=["x"])]),
+            ("backwards", [Op("mtime", "f", 0, 1, count=2), Op("mtime", "f", 4, 5, count=1)]),
+            ("misses", [Op("mtime", "f", 0, 1, count=2), make, Op("mtime", "f", 4, 5, count=2)]),
             ("short", [write(0, "x"), read(2)]),
             ("zeros", [write(0, "x"), read(2, ZEROS)]),
             ("zeros", [write(0, "x", kind="append"), read(0.5, ZEROS), read(2, "x")]),
@@ -160,7 +165,7 @@ def mount_paused(run):
     os.kill(pid, signal.SIGCONT)
 
 
-def faults(pg, mounts, seconds):
+def faults_in_turn():
     """Each is shorter than a session's timeout, so no call may fail."""
     kinds = [node_killed, *[link_cut] * IS_ROOT, mount_paused]
 
@@ -170,7 +175,27 @@ def faults(pg, mounts, seconds):
         with kinds[-1](run):
             time.sleep(run.random.uniform(0.5, 2))
 
-    return Run(pg, mounts, "faults", seconds).run(one_fault)
+    return one_fault
+
+
+def shared_directory(pg, mounts, seconds):
+    """Names and times stay coherent under shared leases, also in snapshots and while nodes and links fail."""
+    def list_snapshot(run):
+        time.sleep(2)
+        begin = run.now()
+        name = f"names-{int(begin * 1000)}"
+        if call([claudefs(), "snapshot", "create", f"default@{name}", "--cluster", pg.cluster_file]).code == 0:
+            end = run.now()  # a failover may interrupt a snapshot
+            names = os.listdir(f"{mounts[0]}/{run.name}/.snapshots/{name}")
+            run.history.append(Op("list", ".", begin, end, "snapshot", cells=names))
+
+    run = Run(pg, mounts, "shared-directory", seconds)
+    figures = run.run(faults_in_turn(), list_snapshot, worker="directory", expected=("make", "remove", "mtime"))
+    shown = max(op.count for op in run.history if op.kind == "mtime")
+    settled = wait_for(lambda: len(all_ := {os.stat(f"{at}/{run.name}").st_mtime_ns for at in mounts}) == 1 and all_,
+                       30, "the mounts agree on the directory's mtime")
+    check(min(settled) >= shown, f"the directory's mtime ran backwards from {shown} to {settled}")
+    return figures
 
 
 def shrinking(pg, mounts, seconds):
@@ -354,7 +379,9 @@ def run(context):
              "extended_twice": lambda: extended_twice(mounts),
              "followed_log": lambda: followed_log(pg.mount, seconds),
              "protocols": lambda: protocols(pg, mounts, seconds), "linux_nfs": lambda: linux_nfs(pg, mounts, seconds),
-             "io_uring": lambda: over_io_uring(pg, seconds), "faults": lambda: faults(pg, mounts, seconds)}
+             "io_uring": lambda: over_io_uring(pg, seconds),
+             "shared_directory": lambda: shared_directory(pg, mounts, seconds),
+             "faults": lambda: Run(pg, mounts, "faults", seconds).run(faults_in_turn())}
     for name, step in steps.items():
         if not context.only or name in context.only:
             context.steps.run(name, step, limit=2 * seconds + 200)

@@ -47,6 +47,7 @@ class State {
   ClusterSession session;
   Allowances allowances;
   ScanDetector scans{env};
+  SharedLeases shared{common, session, leases, leaders, fragments};
   Delegations held;
   Names names;
   ListingCache listings;

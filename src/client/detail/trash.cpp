@@ -67,7 +67,7 @@ Task<Trash::Place> Trash::place_of_living(InodeId directory) {
   if (directory == files_.volume().root) co_return Place{};
   if (const auto known = living_.find(directory); known != living_.end()) co_return known->second;
   Place place{fmt::format("?{:x}", directory), false};
-  const Result<Inode> inode = co_await files_.get_attributes(directory).result();
+  const Result<Inode> inode = co_await files_.get_exact_attributes(directory).result();
   if (inode && inode->type == FileType::directory) {
     if (!names_.contains(directory)) (void)co_await read_names(inode->parent).result();
     if (names_.contains(directory)) {

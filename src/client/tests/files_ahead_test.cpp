@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "client/tests/leases_fixture.h"
+#include "meta/bulk_recall.h"
 
 namespace claudefs::client::testing {
 namespace {
@@ -115,6 +116,11 @@ TEST_F(FilesAheadTest, a_file_that_was_guessed_and_changes_is_read_as_it_is_now)
 }
 
 TEST_F(FilesAheadTest, the_attributes_of_files_that_another_client_holds_come_in_few_rounds) {
+  // Only an older client leaves the listing without attributes.
+  b.pushes.intercept(meta::RecallIdle::kMethod,
+                     [](const net::MethodTable::Handler&, net::Request) -> Task<Result<net::Reply>> {
+                       co_return fail(Errc::unsupported);
+                     });
   const std::vector<DirectoryEntry> files = only_listed("d", 200, 100);
   cluster.world.run_for(1s);  // the first keep-alive of a is a request, too
   std::vector<u64> rounds;

@@ -194,7 +194,13 @@ Task<Result<DirectoryPage>> FileSystem::read_directory(HandleId handle, u64 afte
 Task<Result<void>> FileSystem::fsync_directory(HandleId handle) {
   const auto found = state_->directories.handles.find(handle);
   if (found == state_->directories.handles.end()) co_return fail(Errc::stale, "unknown directory handle");
-  co_return co_await state_->held.flush(found->second.inode).result();
+  const InodeId directory = found->second.inode;
+  // This recalls the shared leases, so the other clients commit their entries too.
+  if (state_->shared.may_be_shared(directory)) {
+    const Result<Inode> recalled = co_await get_exact_attributes(directory).result();
+    if (!recalled && recalled.error().code != Errc::stale) co_return fail(recalled.error());
+  }
+  co_return co_await state_->held.flush(directory).result();
 }
 
 void FileSystem::release_directory(HandleId handle) { state_->directories.handles.erase(handle); }

@@ -18,7 +18,9 @@ Task<void> ask_fragment(State* state, InodeId fragment, Result<meta::InodeReply>
   }
   const u64 started = state->leases.now();
   *out = co_await state->session.ask(fragment.shard(), meta::GetAttributes(fragment)).result();
-  if (*out) state->leases.learn_attributes(started, (*out)->inode);
+  if (!*out) co_return;
+  state->leases.learn_attributes(started, (*out)->inode);
+  state->shared.note_attributes((*out)->inode);
 }
 
 // Asks for all fragments of a split directory at once. Returns nothing if some have changed meanwhile or are
@@ -59,12 +61,14 @@ Task<bool> ask_changed_fragment(State* state, InodeId directory) {
   co_return true;
 }
 
-}  // namespace
-
-Task<Result<Inode>> FileSystem::get_attributes(InodeId inode) {
-  State& state = *state_;
+Task<Result<Inode>> exact_or_estimated(State& state, InodeId inode, bool may_estimate) {
   const KernelTrust::Question question(state.kernel, inode);
   for (int round = 1;; ++round) {
+    if (const std::optional<Inode> estimate = may_estimate ? state.shared.estimate(inode) : std::nullopt) {
+      ++state.leases.counts().answered_here;
+      co_return state.files.present(*estimate);
+    }
+    if (state.shared.owes_time(inode)) co_await state.shared.time_committed(inode);
     co_await state.leases.settled(inode);
     if (const Inode* known = state.leases.attributes(inode)) {
       state.scans.on_cached(ScanKind::stat, inode);
@@ -72,9 +76,11 @@ Task<Result<Inode>> FileSystem::get_attributes(InodeId inode) {
       co_return state.files.present(*known);
     }
     if (const std::optional<Inode> known = state.leases.merged(inode)) {
+      state.shared.note_attributes(*known);
       ++state.leases.counts().answered_here;
       co_return state.files.present(*known);
     }
+    if (may_estimate && co_await state.shared.join(inode)) continue;
     if (round == 1 && state.names.fragments().is_split(inode) && co_await ask_changed_fragment(&state, inode))
       continue;
     if (round == 1 && co_await state.prefetch.on_attribute_miss(inode)) continue;
@@ -83,11 +89,14 @@ Task<Result<Inode>> FileSystem::get_attributes(InodeId inode) {
     const u64 started = state.leases.now();
     const Result<meta::InodeReply> reply = co_await state.session.ask(inode.shard(), std::move(get)).result();
     if (reply && state.kernel.asked_since(inode, started) && round < kRounds) continue;
+    if (reply) state.shared.note_attributes(reply->inode);
     if (reply && is_split(reply->inode)) {
       state.leases.learn_attributes(started, reply->inode);
+      if (may_estimate && co_await state.shared.join(inode)) continue;
       const std::optional<Inode> merged = co_await ask_fragments(state, inode, round);
-      if (merged) co_return state.files.present(*merged);
-      continue;
+      if (!merged) continue;
+      state.shared.note_attributes(*merged);
+      co_return state.files.present(*merged);
     }
     if (reply) co_return state.files.learn(started, reply->inode);
     const auto removed = state.directories.removed.find(inode);
@@ -95,6 +104,18 @@ Task<Result<Inode>> FileSystem::get_attributes(InodeId inode) {
       co_return fail(reply.error());
     co_return removed->second;
   }
+}
+
+}  // namespace
+
+Task<Result<Inode>> FileSystem::get_attributes(InodeId inode) {
+  const bool may_estimate =
+      meta::may_be_directory(inode) && state_->shared.is_enabled() && !is_in_snapshot(inode);
+  return exact_or_estimated(*state_, inode, may_estimate);
+}
+
+Task<Result<Inode>> FileSystem::get_exact_attributes(InodeId inode) {
+  return exact_or_estimated(*state_, inode, false);
 }
 
 Task<Result<bool>> FileSystem::may_have_set_id(InodeId inode) {

@@ -32,6 +32,7 @@ Task<Result<void>> FileSystem::begin(std::optional<Handover> from) {
 Task<Result<void>> FileSystem::stop() {
   state_->lender.end();
   Result<void> synced = co_await sync_all().result();
+  if (synced) co_await state_->shared.commit_all_times();
   state_->stopping.set();
   state_->lender.end();  // wakes its task
   state_->scope.stop_accepting();
@@ -57,6 +58,8 @@ void FileSystem::forget(InodeId inode) {
 }
 
 void FileSystem::set_kernel(KernelCaches* kernel) { state_->kernel.set_kernel(kernel); }
+void FileSystem::share_directories() { state_->shared.enable(); }
+
 runtime::Duration FileSystem::give_attributes(InodeId inode) {
   if (is_in_snapshot(inode)) {
     state_->snapshot_ids.pin(inode);
@@ -70,6 +73,7 @@ bool FileSystem::is_past_cache(HandleId handle) const {
 }
 std::optional<u32> FileSystem::flags_under_lease(InodeId inode) const {
   const Inode* known = state_->leases.own_attributes(inode);
+  if (const SharedLeases::Lease* shared = state_->shared.covering(inode)) known = &shared->inode;
   return known == nullptr ? std::nullopt : std::optional<u32>(known->flags);
 }
 runtime::Duration FileSystem::give_name(InodeId parent, const std::string& name, InodeId inode) {
@@ -91,8 +95,9 @@ ChangeCounts FileSystem::changes() const {
 PrefetchStats FileSystem::prefetch_stats() const { return state_->scans.budget().stats(); }
 LeaseStats FileSystem::lease_stats() const {
   const LeaseCounts& counts = state_->leases.counts();
-  return {state_->leases.size(), counts.recalls,       counts.answered_here,
-          counts.sessions_lost,  counts.last_recalled, counts.range_writes};
+  return {state_->leases.size(),   counts.recalls,        counts.answered_here,
+          counts.sessions_lost,    counts.last_recalled,  counts.range_writes,
+          counts.returned_in_bulk, state_->shared.size(), state_->shared.steps()};
 }
 
 }  // namespace claudefs::client

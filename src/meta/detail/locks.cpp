@@ -32,6 +32,7 @@ std::string inode_lock(InodeId inode) { return "i" + number(inode.value); }
 std::string dentry_lock(InodeId parent, std::string_view name) {
   return "d" + number(parent.value) + number(hash_of_name(name));
 }
+std::string promised_entries_lock(InodeId directory) { return "p" + number(directory.value); }
 std::string rename_lock() { return "r"; }
 
 bool has_locks(const ReadContext& context) { return context.get(lock_count_key()).has_value(); }

@@ -9,6 +9,7 @@ namespace claudefs::meta {
 
 std::string inode_lock(InodeId inode);
 std::string dentry_lock(InodeId parent, std::string_view name);
+std::string promised_entries_lock(InodeId directory);  // shared by all its HoldEntry parts
 std::string rename_lock();
 
 // False: no transaction holds anything in this shard, as is mostly the case.

@@ -425,12 +425,26 @@ struct ApplyPolicies {
   void perform(ApplyContext& context) const;
 };
 
+// Beside PromiseSteps, for a step in a shared directory: locks its entry instead of the directory. From
+// level 4.
+struct HoldEntry {
+  InodeId parent{};
+  std::string name;
+  static auto fields(auto& self) { return field_list(self.parent, self.name); }
+
+  ShardId shard() const { return parent.shard(); }
+  Locks locks() const;
+  InodeId changes() const { return {}; }  // PrepareSteps has claimed it
+  Checked check(const ReadContext&) const { return std::nullopt; }
+  void perform(ApplyContext&) const {}
+};
+
 // The order is part of the wire format.
 using Part = std::variant<ChangeDentry, AdjustLinks, MakeInode, RemoveDirInode, SetParent, HoldRenameLock,
                           KeepInTrash, TakeFromTrash, MakeVolume, DropVolume, CutEntries, MakeFragment,
                           TakeEntries, SetFragments, SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy,
                           SetNames, Unused, PromiseSteps, ExpectUnchanged, RecordEvents, ExpectReplica,
-                          StoreRetentionPolicy, ExpectDataVersion, JoinTenant, ApplyPolicies>;
+                          StoreRetentionPolicy, ExpectDataVersion, JoinTenant, ApplyPolicies, HoldEntry>;
 
 inline Locks locks_of(const Part& part) {
   return std::visit([](const auto& p) { return p.locks(); }, part);

@@ -91,10 +91,11 @@ Result<InodeReply> apply_create_unnamed(ApplyContext& context, const CreateUnnam
 }  // namespace
 
 void register_create(OperationTable& table) {
-  table.command<OrderedCreate>(apply_create, claims_change<&Create::parent>,
+  table.command<OrderedCreate>(apply_create, claims_new_entry<&Create::parent, &Create::name>,
                                {.shows = shows_inode, .makes_inode = true});
-  table.command<CreateUnnamed>(apply_create_unnamed, claims_read<&CreateUnnamed::parent>,
-                               {.shows = shows_inode, .makes_inode = true});
+  table.command<CreateUnnamed>(
+      apply_create_unnamed, [](ClaimCollector& out, const CreateUnnamed& op) { out.read_xattrs(op.parent); },
+      {.shows = shows_inode, .makes_inode = true});
 }
 
 }  // namespace claudefs::meta

@@ -63,10 +63,15 @@ runtime::Task<Result<Buffer>> run_link(NamespaceService& leader, Asked<Link> ask
   co_return co_await leader.run_planned(asked.shard, asked.id, op, make_plan).result();
 }
 
+void claim_link(ClaimCollector& out, const Link& op) {
+  out.change_entry(op.new_parent, op.new_name);
+  out.change(op.inode);
+}
+
 }  // namespace
 
 void register_link(OperationTable& table) {
-  table.command<Link>(apply_link, claims_change<&Link::new_parent, &Link::inode>, {.procedure = run_link});
+  table.command<Link>(apply_link, claim_link, {.procedure = run_link});
 }
 
 }  // namespace claudefs::meta

@@ -17,6 +17,7 @@ Result<ContentLookupReply> read_lookup(const ReadContext& context, const Content
   ContentLookupReply reply;
   reply.inode.id = slot->dentry.inode;
   if (!is_local(context, reply.inode.id)) return reply;
+  if (!check_free(context, promised_entries_lock(reply.inode.id), true)) return reply;  // a shared directory
   TRY(check_free(context, inode_lock(reply.inode.id), true));
   TRY_ASSIGN(reply.inode, load_inode(context, reply.inode.id));
   if (op.extents_up_to != 0 && check_access(context, reply.inode, op.caller, kMayRead))
@@ -46,16 +47,20 @@ Result<InodeReply> read_attributes(const ReadContext& context, const GetAttribut
 
 // Another client may hold the directory, and make names that this shard has not heard of yet.
 void claim_entry(ClaimCollector& out, const ContentLookup& op) {
-  if (CFS_MUTANT(meta_lookup_without_directory))
-    out.name(op.parent);
-  else
-    out.read(op.parent);
+  out.name(op.parent);
+  if (!CFS_MUTANT(meta_lookup_without_directory)) out.read_entry(op.parent, op.name);
   out.read_behind(op.parent, op.name);
 }
 
 void claim_directory(ClaimCollector& out, const FindDentry& op) {
   out.on_behalf_of(op.session);
-  out.read_without_right(op.parent);
+  out.read_entry(op.parent, op.name);
+}
+
+// A path leads through a shared directory without a recall. The caller asks for its attributes by itself.
+void leave_out_shared(ContentLookupReply& reply, const MayShow& may_show) {
+  if (reply.inode.type == FileType::directory && !may_show(reply.inode.id))
+    reply.inode = {.id = reply.inode.id};
 }
 
 // An answer that there is no such name shows the directory.
@@ -68,7 +73,8 @@ std::vector<InodeId> shown_by_lookup(const ContentLookup& op, const ContentLooku
 }  // namespace
 
 void register_lookup(OperationTable& table) {
-  table.query<ContentLookup>(read_lookup, claim_entry, {.shows = shown_by_lookup});
+  table.query<ContentLookup>(read_lookup, claim_entry,
+                             {.shows = shown_by_lookup, .leave_out = leave_out_shared});
   table.query<GetAttributes>(read_attributes, claims_read<&GetAttributes::inode>, {.shows = shows_inode});
   table.query<FindDentry>(read_dentry, claim_directory);
 }

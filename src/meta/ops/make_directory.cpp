@@ -67,7 +67,8 @@ runtime::Task<Result<Buffer>> run_make_directory(NamespaceService& leader, Asked
 }  // namespace
 
 void register_make_directory(OperationTable& table) {
-  table.command<MakeDirectory>(apply_make_directory, claims_change<&MakeDirectory::parent>,
+  table.command<MakeDirectory>(apply_make_directory,
+                               claims_new_entry<&MakeDirectory::parent, &MakeDirectory::name>,
                                {.procedure = run_make_directory});
 }
 

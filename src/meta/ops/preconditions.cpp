@@ -64,7 +64,7 @@ Checked ExpectDataVersion::check(const ReadContext& context) const {
 
 // Both claim a change, so that other clients write back before the check.
 void register_preconditions(OperationTable& table) {
-  table.command<RequireName>(apply_require_name, claims_change<&RequireName::parent>);
+  table.command<RequireName>(apply_require_name, claims_new_entry<&RequireName::parent, &RequireName::name>);
   table.command<RequireFile>(apply_require_file, claims_change<&RequireFile::inode>);
 }
 

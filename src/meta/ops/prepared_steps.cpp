@@ -1,4 +1,6 @@
 #include "meta/ops/prepared_steps.h"
+#include "meta/level.h"
+#include "meta/shared_directory.h"
 
 #include "base/mutant.h"
 #include "base/probe.h"
@@ -39,8 +41,8 @@ void follow_trash_policy(const NamespaceService& leader, const ReadContext& stat
   });
 }
 
-// Only this session can change the inodes until they are locked. So one try by the leader is enough. Steps
-// that span shards become this shard's shares on the way.
+// Only this session can change the inodes and names until they are locked. So one try by the leader is
+// enough. Steps that span shards become this shard's shares on the way.
 Result<StepEvents> try_out(const NamespaceService& leader, const ShardMachine& machine, PrepareSteps& op) {
   DryRun dry(machine.reader(), machine.last_hlc(), op.session);
   const bool limited = dry.get(limited_key()).has_value();
@@ -78,17 +80,36 @@ void expect_payers(const ReadContext& state, const std::vector<InodeId>& inodes,
       parts.emplace_back(ExpectCharged{inode, now->quota_directory});
 }
 
-Result<std::vector<Part>> promise_of(const NamespaceService& leader, const ShardMachine& machine,
-                                     PrepareSteps& op, const Claims& claims) {
+// Other sessions change other names of a shared directory meanwhile. Removes such directories from `inodes`.
+std::vector<Part> hold_entries(ShardService& service, const ReadContext& state, const Claims& claims,
+                               std::set<InodeId>& inodes) {
+  std::vector<Part> parts;
+  if (level_of(state) < kSharedDirectoryLevel) return parts;
+  std::set<InodeId> shared;
+  for (const InodeId directory : claims.beside_shared)
+    if (!service.is_held(state.shard(), directory)) shared.insert(directory);
+  std::set<std::pair<InodeId, std::string_view>> held;
+  for (const EntryClaim& entry : claims.entries) {
+    if (!shared.contains(entry.directory) || !held.emplace(entry.directory, entry.name).second) continue;
+    inodes.erase(entry.directory);
+    if (!CFS_MUTANT(sharing_promises_without_lock))
+      parts.emplace_back(HoldEntry{entry.directory, entry.name});
+  }
+  if (!parts.empty()) CFS_PROBE(meta_entries_promised, "steps in a shared directory are promised");
+  return parts;
+}
+
+Result<std::vector<Part>> promise_of(NamespaceService& leader, const ShardMachine& machine, PrepareSteps& op,
+                                     const Claims& claims) {
   const ReadContext& state = machine.reader();
   std::set<InodeId> inodes(claims.named.begin(), claims.named.end());
   inodes.insert(claims.changes.begin(), claims.changes.end());
   for (const Step& step : op.steps)
     if (step.made != InodeId{}) inodes.insert(step.made);
-  PromiseSteps promise{.at = state.shard(), .session = op.session, .inodes = {inodes.begin(), inodes.end()}};
-  TRY(check_unlocked(state, promise.inodes));
+  TRY(check_unlocked(state, {inodes.begin(), inodes.end()}));
   TRY(check_volume(state, op.session, claims.named));
-  std::vector<Part> parts;
+  std::vector<Part> parts = hold_entries(leader.service(), state, claims, inodes);
+  PromiseSteps promise{.at = state.shard(), .session = op.session, .inodes = {inodes.begin(), inodes.end()}};
   if (std::ranges::find(op.steps, SpanningStep::kKind, &Step::kind) != op.steps.end())
     expect_payers(state, claims.changes, parts);
   TRY_ASSIGN(promise.valid_until, take_time_limits(op.steps));
@@ -105,6 +126,11 @@ Locks PromiseSteps::locks() const {
   Locks out;
   for (const InodeId inode : inodes) out.push_back({inode_lock(inode), true});
   return out;
+}
+
+Locks HoldEntry::locks() const {
+  return {
+      {dentry_lock(parent, name), true}, {inode_lock(parent), false}, {promised_entries_lock(parent), false}};
 }
 
 // As a command of its own, which is undone whole if its volume was deleted meanwhile.

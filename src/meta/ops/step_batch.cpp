@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "meta/bulk_recall.h"
 #include "meta/level.h"
 #include "meta/move_directory.h"
 #include "meta/ops/prepared_steps.h"
@@ -72,13 +73,19 @@ runtime::Task<Result<Buffer>> run_prepare_steps(NamespaceService* leader, ShardI
 
 struct DecodedStep {
   std::shared_ptr<const DecodedRequest> operation;
-  std::vector<InodeId> spans;  // all its inodes, if they lie in several shards
+  std::vector<InodeId> spans;         // all its inodes, if they lie in several shards
+  std::optional<Unlink> unlink = {};  // if it is one of those
 
   Claims claims(const ReadContext& state) const {
     if (spans.empty()) return operation->claims(state);
     ClaimCollector out(state);
-    for (const InodeId inode : spans)
-      if (inode.shard() == state.shard()) out.change(inode);
+    for (const InodeId inode : spans) {
+      if (inode.shard() != state.shard()) continue;
+      if (unlink && inode == unlink->parent)
+        out.change_entry(inode, unlink->name);
+      else
+        out.change(inode);
+    }
     return out.take();
   }
 };
@@ -103,17 +110,22 @@ class DecodedSteps final : public DecodedRequest {
   Claims claims(const ReadContext& state) const override {
     if constexpr (kIsOfClient)
       if (!op_.shards.empty()) return {};  // each shard claims its own for PrepareSteps
-    std::set<InodeId> changes, named, made;
+    std::set<InodeId> changes, named, made, whole;
+    Claims out;
     for (const Step& step : op_.steps) made.insert(step.made);
     for (const DecodedStep& step : steps_) {
-      const Claims of_step = step.claims(state);
+      Claims of_step = step.claims(state);
+      for (const InodeId directory : of_step.whole_directories(of_step.changes)) whole.insert(directory);
+      for (EntryClaim& entry : of_step.entries)
+        if (!made.contains(entry.directory)) out.entries.push_back(std::move(entry));
       changes.insert(of_step.changes.begin(), of_step.changes.end());
       named.insert(of_step.named.begin(), of_step.named.end());
     }
-    Claims out;
     out.covered = true;
     if constexpr (!kIsOfClient) out.session = op_.session;
     std::ranges::set_difference(changes, made, std::back_inserter(out.changes));
+    for (const InodeId inode : out.changes)
+      if (may_be_directory(inode) && !whole.contains(inode)) out.beside_shared.push_back(inode);
     out.named.assign(named.begin(), named.end());
     return out;
   }
@@ -156,6 +168,9 @@ class DecodedSteps final : public DecodedRequest {
     if (step.kind == SpanningStep::kKind) {
       TRY_ASSIGN(const SpanningStep spanning, wire::decode<SpanningStep>(step.body));
       TRY_ASSIGN(out.spans, inodes_of(spanning));
+      if (spanning.kind == Unlink::kKind) {
+        TRY_ASSIGN(out.unlink, wire::decode<Unlink>(spanning.body));
+      }
       TRY_ASSIGN(out.operation, namespace_operations().decode(spanning.kind, spanning.body));
       return {};
     }

@@ -138,8 +138,12 @@ Result<ResolveReply> apply_resolve(ApplyContext& context, const Resolve& op) {
 
 void claim_parts(ClaimCollector& out, const Prepare& op) {
   out.on_behalf_of(op.session);
-  for (const Part& part : op.parts)
-    if (const InodeId inode = changed_by(part); inode != InodeId{}) out.change(inode);
+  for (const Part& part : op.parts) {
+    if (const auto* entry = std::get_if<ChangeDentry>(&part))
+      out.change_entry(entry->parent, entry->name);
+    else if (const InodeId inode = changed_by(part); inode != InodeId{})
+      out.change(inode);
+  }
 }
 
 }  // namespace

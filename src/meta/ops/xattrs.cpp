@@ -221,8 +221,9 @@ runtime::Task<Result<Buffer>> run_remove_xattr(NamespaceService& leader, Asked<R
 }  // namespace
 
 void register_xattrs(OperationTable& table) {
-  table.query<GetXattr>(read_xattr, claims_read<&GetXattr::inode>);  // an access list shows the mode
-  table.query<ListXattrs>(read_xattr_names, claims_read<&ListXattrs::inode>);
+  constexpr auto claims_xattrs = [](ClaimCollector& out, const auto& op) { out.read_xattrs(op.inode); };
+  table.query<GetXattr>(read_xattr, claims_xattrs);  // an access list shows the mode
+  table.query<ListXattrs>(read_xattr_names, claims_xattrs);
   table.command<SetXattr>(apply_set_xattr, claims_change<&SetXattr::inode>, {.procedure = run_set_xattr});
   table.command<RemoveXattr>(apply_remove_xattr, claims_change<&RemoveXattr::inode>,
                              {.procedure = run_remove_xattr});

@@ -1,4 +1,5 @@
 #include "meta/service/client_guard.h"
+#include "meta/shared_directory.h"
 
 #include <fmt/format.h>
 
@@ -173,11 +174,12 @@ void open_to_clients(OperationTable& table) {
        AcquireLease::kKind, QuotaState::kKind, GetFiles::kKind, CheckShare::kKind});
   table.open_to_clients(
       ClientUse::change,
-      {Create::kKind,          CreateUnnamed::kKind, MakeDirectory::kKind, Unlink::kKind,
-       RemoveDirectory::kKind, Rename::kKind,        Link::kKind,          SetAttributes::kKind,
-       SetXattr::kKind,        RemoveXattr::kKind,   TimedWrite::kKind,    ApplySteps::kKind,
-       GrantInodes::kKind,     AcquireFree::kKind,   AcquireRanges::kKind, ReserveQuota::kKind,
-       TakeAllowance::kKind,   ListTrash::kKind,     EmptyTrash::kKind,    RestoreFile::kKind});
+      {Create::kKind,          CreateUnnamed::kKind,  MakeDirectory::kKind, Unlink::kKind,
+       RemoveDirectory::kKind, Rename::kKind,         Link::kKind,          SetAttributes::kKind,
+       SetXattr::kKind,        RemoveXattr::kKind,    TimedWrite::kKind,    ApplySteps::kKind,
+       GrantInodes::kKind,     AcquireFree::kKind,    AcquireRanges::kKind, ReserveQuota::kKind,
+       TakeAllowance::kKind,   ListTrash::kKind,      EmptyTrash::kKind,    RestoreFile::kKind,
+       ShareDirectory::kKind,  CommitShownTime::kKind});
 }
 
 }  // namespace claudefs::meta

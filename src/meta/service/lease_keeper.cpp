@@ -6,6 +6,7 @@
 #include "meta/detail/locks.h"
 #include "meta/detail/records.h"
 #include "meta/history/commands.h"
+#include "meta/names.h"
 #include "meta/ops/recovery_directories.h"
 #include "meta/replay.h"
 #include "meta/session_routes.h"
@@ -17,6 +18,7 @@ namespace {
 using namespace std::chrono_literals;
 constexpr runtime::Duration kAdmitWithin = 1500ms;  // less than a router's limit for one attempt
 constexpr runtime::Duration kRecallAgain = 1s;
+constexpr runtime::Duration kPollPromisesEvery = 1ms;
 constexpr runtime::Duration kDirectoryContendedFor = 100ms;
 
 runtime::Task<void> warm_inodes(ShardMachine& machine, std::vector<InodeId> inodes) {
@@ -31,18 +33,29 @@ LeaseKeeper::Guard::Guard(LedPtr led, SessionId session, std::vector<InodeId> ch
     : led_(std::move(led)), session_(session), changes_(std::move(changes)) {
   for (const InodeId inode : changes_) led_->table.begin_change(inode, session_);
 }
+LeaseKeeper::Guard::Guard(LedPtr led, SessionId session, const Claims& claims)
+    : Guard(std::move(led), session, claims.changes) {
+  for (const InodeId directory : claims.whole_directories(claims.changes))
+    names_.emplace_back(directory, SharedTable::kWhole);
+  for (const EntryClaim& entry : claims.entries)
+    if (entry.changes) names_.emplace_back(entry.directory, cookie_of(entry.name));
+  for (const SharedTable::Name& name : names_) led_->table.shared().begin_change(name);
+}
+
 LeaseKeeper::Guard& LeaseKeeper::Guard::operator=(Guard&& other) noexcept {
   if (this != &other) {
     release();
     led_ = std::move(other.led_);
     session_ = other.session_;
     changes_ = std::move(other.changes_);
+    names_ = std::move(other.names_);
   }
   return *this;
 }
 void LeaseKeeper::Guard::release() {
   if (led_ == nullptr) return;
   for (const InodeId inode : changes_) led_->table.end_change(inode, session_);
+  for (const SharedTable::Name& name : names_) led_->table.shared().end_change(name);
   led_.reset();
 }
 
@@ -89,6 +102,7 @@ void LeaseKeeper::end_leading(ShardId shard) {
   if (at == led_.end()) return;
   at->second->over = true;
   at->second->changed.notify_all();
+  at->second->drained.notify_all();
   led_.erase(at);
 }
 
@@ -109,7 +123,7 @@ bool LeaseKeeper::free_for(const LedShard& led, SessionId session, const Claims&
   }
   for (const InodeId inode : claims.reads)
     if (!led.table.in_the_way(inode, session, false).empty()) return false;
-  return true;
+  return !conflicts_with_shared(led, session, claims);
 }
 
 // While clients change a directory concurrently, the next change would have to recall each read lease.
@@ -134,7 +148,7 @@ runtime::Task<Result<LeaseKeeper::Guard>> LeaseKeeper::admit(ShardId shard, Sess
   if (led == nullptr)
     co_return fail(Errc::not_leader, fmt::format("this node does not lead shard {}", shard));
   const runtime::Instant deadline = env_.now() + kAdmitWithin;
-  Guard guard(led, session, claims.changes);
+  Guard guard(led, session, claims);
   for (const InodeId inode : claims.changes)
     if (led->table.changed_by_others(inode, session) && !led->table.has_writer(inode))
       note_contention(*led, inode);
@@ -152,11 +166,12 @@ runtime::Task<Result<LeaseKeeper::Guard>> LeaseKeeper::admit(ShardId shard, Sess
   }
   for (;;) {
     if (led->over) co_return fail(Errc::not_leader, fmt::format("shard {} has another leader", shard));
-    if (free_for(*led, session, claims)) co_return std::move(guard);
+    const bool is_free = free_for(*led, session, claims);
+    if (is_free && finish_drains(*led, claims)) co_return std::move(guard);
     // It is not marked as a change: the lease keeps readers away, and other writers may get more ranges.
     if (!commit.empty() && !claims.changes.empty() &&
         is_under_range_lease(*led, session, claims.changes.front(), commit))
-      co_return Guard(led, session, {});
+      co_return Guard(led, session, std::vector<InodeId>());
     if (is_fenced(shard, session)) {
       // Do not wait here: the lease may belong to the same client under its new session, and that client may
       // wait for this request. A change that the session asks for itself is refused when it is applied, or
@@ -175,7 +190,9 @@ runtime::Task<Result<LeaseKeeper::Guard>> LeaseKeeper::admit(ShardId shard, Sess
       for (const SessionId other : led->table.in_the_way(inode, session, false))
         recall_for(led, session, inode, other, true);
     if (CFS_MUTANT(recall_not_awaited) && !claims.changes.empty()) co_return std::move(guard);
-    if (!co_await led->changed.wait_until(deadline))
+    const runtime::Instant again =
+        is_free ? env_.now() + kPollPromisesEvery : recall_shared(led, session, claims, deadline);
+    if (!co_await led->changed.wait_until(again) && again >= deadline)
       co_return fail(Errc::unavailable, "another client has not given its lease back yet");
   }
 }
@@ -198,7 +215,7 @@ bool LeaseKeeper::is_held(ShardId shard, InodeId inode) const {
 }
 
 bool LeaseKeeper::may_show(const LedShard& led, SessionId session, InodeId inode) const {
-  return led.table.in_the_way(inode, session, false).empty();
+  return led.table.in_the_way(inode, session, false).empty() && !led.table.shared().has_any(inode);
 }
 
 void LeaseKeeper::grant(LedShard& led, SessionId session, const std::vector<InodeId>& inodes,
@@ -282,7 +299,8 @@ bool LeaseKeeper::serves(u16 kind) {
   return kind == AttachSession::kKind || kind == FenceSession::kKind || kind == AcquireLease::kKind ||
          kind == AcquireFree::kKind || kind == ReclaimLeases::kKind || kind == SetLock::kKind ||
          kind == WaitForLock::kKind || kind == ResumeSession::kKind || kind == DetachSession::kKind ||
-         kind == FlushClients::kKind || kind == ResumeClients::kKind || kind == AcquireRanges::kKind;
+         kind == FlushClients::kKind || kind == ResumeClients::kKind || kind == AcquireRanges::kKind ||
+         kind == ShareDirectory::kKind || kind == CommitShownTime::kKind;
 }
 
 runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
@@ -302,6 +320,10 @@ runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
       return acquire_free(std::move(request), grants);
     case AcquireRanges::kKind:
       return acquire_ranges(std::move(request));
+    case ShareDirectory::kKind:
+      return share_directory(std::move(request), grants);
+    case CommitShownTime::kKind:
+      return commit_shown_time(std::move(request));
     case ReclaimLeases::kKind:
       return reclaim(std::move(request));
     case FlushClients::kKind:
@@ -323,8 +345,13 @@ runtime::Task<Result<Buffer>> LeaseKeeper::acquire(cluster::ShardRequest request
   const std::vector<InodeId> named(1, op.inode);
   co_await warm_inodes(*service_.machine(request.shard), named);
   co_await check_volume(service_.machine(request.shard)->reader(), session, named);
+  const bool is_exclusive = op.write && !op.only_if_free;
+  if (const LedPtr now = this->led(request.shard);
+      is_exclusive && now != nullptr && now->table.mode_of(op.inode, session) != LeaseMode::write &&
+      now->sharing.is_contested(op.inode, env_.now()))
+    co_return fail(Errc::conflict, "several clients are changing the directory");
   Claims claims;
-  if (op.write && !op.only_if_free)
+  if (is_exclusive)
     claims.changes.push_back(op.inode);
   else
     claims.reads.push_back(op.inode);

@@ -10,7 +10,9 @@
 #include "meta/lease_operations.h"
 #include "meta/service/lease_table.h"
 #include "meta/service/lock_waits.h"
+#include "meta/service/sharing_policy.h"
 #include "meta/shard_service.h"
+#include "meta/shared_directory.h"
 #include "meta/snapshots.h"
 #include "runtime/scope.h"
 #include "runtime/sync.h"
@@ -38,7 +40,7 @@ struct LeaseSweep {
 // A shard that this node leads.
 struct LedShard {
   LedShard(ShardId shard_, Term term_, runtime::Instant now, runtime::Executor& executor)
-      : shard(shard_), term(term_), since(now), changed(executor) {}
+      : shard(shard_), term(term_), since(now), changed(executor), drained(executor) {}
   ShardId shard;
   Term term;
   runtime::Instant since;
@@ -57,6 +59,9 @@ struct LedShard {
   runtime::Condition changed;
   std::map<InodeId, runtime::Instant> contended;  // directories that get no read leases until then
   std::map<LeaseSweep::Key, LeaseSweep> sweeps;
+  SharingPolicy sharing;
+  std::set<InodeId> watched;   // shared directories that have a watch_shared()
+  runtime::Condition drained;  // hundreds may wait for it, so it is not `changed`
 };
 using LedPtr = std::shared_ptr<LedShard>;
 
@@ -82,6 +87,7 @@ class LeaseKeeper {
    public:
     Guard() = default;
     Guard(LedPtr led, SessionId session, std::vector<InodeId> changes);
+    Guard(LedPtr led, SessionId session, const Claims& claims);  // also keeps shared leases and names away
     Guard(Guard&& other) noexcept = default;
     Guard& operator=(Guard&& other) noexcept;
     ~Guard() { release(); }
@@ -92,6 +98,7 @@ class LeaseKeeper {
     LedPtr led_;
     SessionId session_{};
     std::vector<InodeId> changes_;
+    std::vector<SharedTable::Name> names_;
   };
   // Recalls the leases that are in the way and waits until they are gone. Errors: not_leader; unavailable if
   // it takes long (ask again: the recalls go on meanwhile). `commit`: the request, if it is a TimedWrite.
@@ -108,6 +115,8 @@ class LeaseKeeper {
              cluster::LeaseGrants* out);
   // For inodes that the session has made by itself, where no answer goes to it.
   void grant_made(LedShard& led, SessionId session, const std::vector<InodeId>& inodes);
+  // After a request has succeeded. Returns a directory for each change of an entry in one that many share.
+  std::vector<InodeId> note_changes(LedShard& led, SessionId session, const Claims& claims);
   bool is_held(ShardId shard, InodeId inode) const;  // by a client, for writing
   std::vector<SessionId> recalled_sessions() const;
   bool may_show(const LedShard& led, SessionId session, InodeId inode) const;
@@ -136,6 +145,20 @@ class LeaseKeeper {
                                    const Buffer& commit);
   void restore_ranges(LedShard& led, SessionId session, const RangeLease& lease);
   void recall_idle_ranges(const LedPtr& led);
+
+  // lease_shared.cpp
+  runtime::Task<Result<Buffer>> share_directory(cluster::ShardRequest request, cluster::LeaseGrants* grants);
+  runtime::Task<Result<bool>> wait_to_share(LedPtr led, SessionId session, InodeId directory,
+                                            runtime::Instant deadline);
+  void grant_shared(const LedPtr& led, SessionId session, InodeId directory);
+  void restore_shared(const LedPtr& led, SessionId session, const SharedLease& lease);
+  runtime::Task<void> watch_shared(LedPtr led, InodeId directory);
+  runtime::Task<Result<Buffer>> commit_shown_time(cluster::ShardRequest request);
+  static bool conflicts_with_shared(const LedShard& led, SessionId session, const Claims& claims);
+  // Returns when to call it again, at the latest `deadline`.
+  runtime::Instant recall_shared(const LedPtr& led, SessionId session, const Claims& claims,
+                                 runtime::Instant deadline);
+  bool finish_drains(LedShard& led, const Claims& claims);  // false: promised steps have not arrived yet
 
   void start_recall(const LedPtr& led, InodeId inode, SessionId holder, bool keep_read,
                     bool by_servers = false);

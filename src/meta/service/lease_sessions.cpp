@@ -55,6 +55,7 @@ void LeaseKeeper::forget_session(LedShard& led, SessionId session) {
   led.attached.erase(session);
   led.unreclaimed.erase(session);
   led.table.drop_session(session);
+  led.sharing.forget_session(session);
   if (const ShardMachine* machine = service_.machine(led.shard)) {
     const auto record = machine->reader().load<SessionRecord>(session_key(session));
     if (record && record->has_left_locks()) led.left_locks.try_emplace(session, env_.now());
@@ -95,6 +96,7 @@ runtime::Task<void> LeaseKeeper::watch_sessions() {
     last = now;
     for (const auto& [shard, led] : led_) {
       recall_idle_ranges(led);
+      led->sharing.forget_idle(now);
       std::erase_if(led->sweeps, [now](const auto& sweep) { return sweep.second.until < now; });
     }
     std::vector<std::pair<LedPtr, SessionId>> silent;
@@ -252,7 +254,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::resume(cluster::ShardRequest request)
 }
 
 runtime::Task<Result<Buffer>> LeaseKeeper::reclaim(cluster::ShardRequest request) {
-  const ReclaimLeases op = co_await wire::decode<ReclaimLeases>(request.body);
+  const ReclaimSharedLeases op = co_await wire::decode<ReclaimSharedLeases>(request.body);
   co_await raft_.read_barrier(request.shard);
   const LedPtr led = this->led(request.shard);
   // Do not return not_leader: the client would go on looking for a leader of a term that is over.
@@ -268,6 +270,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::reclaim(cluster::ShardRequest request
     for (const cluster::LeaseGrant& lease : op.leases)
       led->table.restore(lease.inode, op.session, lease.mode, led->sequence);
     for (const RangeLease& lease : op.ranges) restore_ranges(*led, op.session, lease);
+    for (const SharedLease& lease : op.shared) restore_shared(led, op.session, lease);
     if (op.last) led->unreclaimed.erase(op.session);
     led->changed.notify_all();
   }

@@ -7,11 +7,17 @@
 
 namespace claudefs::meta {
 
+void LeaseTable::Entry::set_mode(Holder& holder, LeaseMode mode) {
+  if (holder.mode == LeaseMode::write) --writers;
+  if (mode == LeaseMode::write) ++writers;
+  holder.mode = mode;
+}
+
 std::vector<SessionId> LeaseTable::in_the_way(InodeId inode, SessionId session, bool changes) const {
   std::vector<SessionId> out = ranges_.holders(inode);
   if (!changes && CFS_MUTANT(range_leases_ignored_by_reads)) out.clear();
   const auto at = entries_.find(inode);
-  if (at == entries_.end()) return out;
+  if (at == entries_.end() || (!changes && at->second.writers == 0)) return out;
   for (const auto& [holder, lease] : at->second.holders)
     if (holder != session && (changes || lease.mode == LeaseMode::write)) out.push_back(holder);
   return out;
@@ -53,9 +59,7 @@ std::vector<InodeId> LeaseTable::files_near(InodeId inode, SessionId session, Le
 bool LeaseTable::has_writer(InodeId inode) const {
   if (ranges_.has_any(inode)) return true;
   const auto at = entries_.find(inode);
-  return at != entries_.end() && std::ranges::any_of(at->second.holders, [](const auto& holder) {
-           return holder.second.mode == LeaseMode::write;
-         });
+  return at != entries_.end() && at->second.writers != 0;
 }
 
 std::vector<InodeId> LeaseTable::written_by(SessionId session) const {
@@ -83,34 +87,36 @@ bool LeaseTable::changed_by_others(InodeId inode, SessionId session) const {
 
 LeaseMode LeaseTable::grant(InodeId inode, SessionId session, LeaseMode wanted, u64 sequence) {
   if (is_recalled(inode, session) || changed_by_others(inode, session)) return LeaseMode::none;
-  if (!in_the_way(inode, session, false).empty()) return LeaseMode::none;
+  if (!in_the_way(inode, session, false).empty() || shared_.has_any(inode)) return LeaseMode::none;
   if (wanted == LeaseMode::write && !in_the_way(inode, session, true).empty()) wanted = LeaseMode::read;
-  auto [holder, is_new] = entries_[inode].holders.try_emplace(session);
-  if (is_new) ++leases_;
-  holder->second.mode = std::max(holder->second.mode, wanted);
-  holder->second.sequence = sequence;
-  return holder->second.mode;
+  restore(inode, session, wanted, sequence);
+  return mode_of(inode, session);
 }
 
 void LeaseTable::restore(InodeId inode, SessionId session, LeaseMode mode, u64 sequence) {
-  auto [holder, is_new] = entries_[inode].holders.try_emplace(session);
+  Entry& entry = entries_[inode];
+  auto [holder, is_new] = entry.holders.try_emplace(session);
   if (is_new) ++leases_;
-  holder->second = {std::max(holder->second.mode, mode), sequence};
+  entry.set_mode(holder->second, std::max(holder->second.mode, mode));
+  holder->second.sequence = sequence;
 }
 
 void LeaseTable::erase(std::map<InodeId, Entry>::iterator at, SessionId session) {
+  if (const auto holder = at->second.holders.find(session); holder != at->second.holders.end())
+    at->second.set_mode(holder->second, LeaseMode::none);
   leases_ -= at->second.holders.erase(session);
   if (at->second.empty()) entries_.erase(at);
 }
 
 void LeaseTable::reduce(InodeId inode, SessionId session, LeaseMode to) {
   ranges_.drop(inode, session);
+  shared_.drop(inode, session);
   const auto at = entries_.find(inode);
   if (at == entries_.end()) return;
   const auto holder = at->second.holders.find(session);
   if (holder == at->second.holders.end()) return;
   if (to == LeaseMode::none) return erase(at, session);
-  holder->second.mode = std::min(holder->second.mode, to);
+  at->second.set_mode(holder->second, std::min(holder->second.mode, to));
 }
 
 void LeaseTable::release(InodeId inode, SessionId session, u64 sequence) {
@@ -130,6 +136,7 @@ void LeaseTable::add_counts(std::map<SessionId, Count>& to) const {
 
 void LeaseTable::drop_session(SessionId session) {
   ranges_.drop_session(session);
+  shared_.drop_session(session);
   for (auto at = entries_.begin(); at != entries_.end();) erase(at++, session);
 }
 

@@ -7,6 +7,7 @@
 
 #include "cluster/shard_call.h"
 #include "meta/service/range_table.h"
+#include "meta/service/shared_table.h"
 
 namespace claudefs::meta {
 
@@ -16,13 +17,16 @@ using cluster::LeaseMode;
 class LeaseTable {
  public:
   // The sessions whose leases must be recalled before `session` reads the inode or, with `changes`, changes
-  // it. Of its own leases, only a range lease is in the way.
+  // it. Of its own leases, only a range lease is in the way. Shared leases are left to the caller.
   std::vector<SessionId> in_the_way(InodeId inode, SessionId session, bool changes) const;
   std::vector<SessionId> holders(InodeId inode) const;  // of read and write leases
   RangeTable& ranges() { return ranges_; }
   const RangeTable& ranges() const { return ranges_; }
+  SharedTable& shared() { return shared_; }
+  const SharedTable& shared() const { return shared_; }
   bool holds_more(InodeId inode, SessionId session, LeaseMode than) const {
-    return mode_of(inode, session) > than || ranges_.find(inode, session) != nullptr;
+    return mode_of(inode, session) > than || ranges_.find(inode, session) != nullptr ||
+           shared_.holds(inode, session);
   }
   LeaseMode mode_of(InodeId inode, SessionId session) const;
   // Up to `most` files with the next higher IDs, or lower ones, on which the session has this lease.
@@ -70,12 +74,15 @@ class LeaseTable {
   struct Entry {
     std::map<SessionId, Holder> holders;
     std::map<SessionId, u32> changes;  // under way
+    u32 writers = 0;                   // of the holders, which may be thousands
+    void set_mode(Holder& holder, LeaseMode mode);
     bool empty() const { return holders.empty() && changes.empty(); }
   };
   void erase(std::map<InodeId, Entry>::iterator at, SessionId session);
 
   std::map<InodeId, Entry> entries_;
   RangeTable ranges_;
+  SharedTable shared_;
   std::set<std::pair<InodeId, SessionId>> recalled_;
   std::size_t leases_ = 0;
 };

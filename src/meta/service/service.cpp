@@ -384,7 +384,9 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
       });
     });
     if (!found) continue;
-    if (!hidden.empty() && std::exchange(may_recall_idle, false)) {
+    // In a shared directory, reading again would interrupt its writers again.
+    if (!hidden.empty() && std::exchange(may_recall_idle, false) &&
+        !guard.led()->sharing.is_active(claims.named.front(), parts_.env.now())) {
       co_await leases_.recall_idle(guard.led(), session, std::move(hidden), true);
       continue;
     }
@@ -435,7 +437,9 @@ runtime::Task<Result<Buffer>> Service::run_under_leases(cluster::ShardRequest re
   if (in_flight != in_flight_.end()) in_flight->second->admitted = guard.led()->term;
   Result<Buffer> result = co_await run(request, decoded).result();
   if (!result) co_return result;
+  const std::vector<InodeId> crowded = leases_.note_changes(*guard.led(), session, claims);
   if (change_listener_) change_listener_(request.shard, claims.changes);
+  if (change_listener_ && !crowded.empty()) change_listener_(request.shard, crowded);
   const DecodedRequest::Effect effect = decoded->effect_of(*result);
   for (const InodeId inode : effect.unlocked) leases_.lock_released(*guard.led(), inode);
   // Meanwhile another request may have put another inode behind the name: recall the leases on that one too.

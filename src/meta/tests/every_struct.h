@@ -48,6 +48,7 @@
 #include "meta/service/trash_eviction.h"
 #include "meta/session_routes.h"
 #include "meta/shard_machine.h"
+#include "meta/shared_directory.h"
 #include "meta/snapshot_space.h"
 #include "meta/steps.h"
 #include "meta/tenants.h"
@@ -94,6 +95,7 @@
   X(PurgeInodes) X(PurgeExtents) X(Expire) X(RewriteContents) X(Format) X(AdmitSession) X(AttachSession) \
   X(ReserveShare) X(CheckShare) X(DetachLocks) \
   X(FenceSession) X(FreeLeftLocks) X(AcquireLease) X(AcquireFree) X(AcquireRanges) X(ReclaimLeases) X(SetLock) X(TestLock) X(WaitForLock) X(KeepAlive) \
+  X(RecallIdle) X(ShareDirectory) X(CommitShownTime) X(ReclaimSharedLeases) \
   X(Recall) X(LockReleased) X(LeaderChanged) X(ListVolumes) X(FindVolume) X(CreateVolume) X(SetVolume) \
   X(DeleteVolume) X(VolumeGone) X(TellVolume) X(PurgeVolume) X(AddNode) X(RemoveNode) X(DrainNode) X(MaintainNode) X(PutNodes) \
   X(SetMetadataReplicas) X(SetDataPath) \

@@ -54,6 +54,7 @@ runtime::Duration give_attributes(const Context& context, const Shown& shown) {
   if (!shown.may_cache || context.fs.kernel_lags(inode) || context.moved.must_be_asked_for(inode) ||
       context.renamed.guards(inode.id))
     return runtime::Duration(0);
+  if (client::is_estimate(inode)) return context.options.attributes_valid;
   return std::max(context.options.attributes_valid, context.fs.give_attributes(inode.id));
 }
 

@@ -43,6 +43,7 @@ Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> devic
       changed_(env.executor()),
       scope_(env.executor()) {
   file_system.set_kernel(this);
+  file_system.share_directories();
   context_.renamed.set_invalidators(
       {[this](const Place& place) { scope_.spawn(forget_name(place.parent, place.name)); },
        [this](InodeId directory) { forget_attributes(directory); }});

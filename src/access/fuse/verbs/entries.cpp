@@ -42,7 +42,7 @@ Task<Result<Reply>> lookup(Context& context, Request request) {
                           co_await update_kernel(context, node, client::AttributesFor::status));
   }
   if (name == "..") {
-    const client::Inode node = co_await context.fs.get_attributes(request.node());
+    const client::Inode node = co_await context.fs.get_exact_attributes(request.node());
     const InodeId parent = node.parent.value != 0 ? node.parent : node.id;
     co_return entry_reply(context, request.node(), name, co_await context.fs.get_attributes(parent));
   }

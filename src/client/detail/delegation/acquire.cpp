@@ -41,6 +41,7 @@ Task<bool> Delegations::acquire_one(InodeId inode, Needs needs) {
 std::vector<InodeId> Delegations::files_for(const DelegationMiss& miss, const DelegationBatch& batch) {
   if (batch.size == 0 || miss.is_delegated || miss.op.needs == Needs::locks) return {};
   const auto* unlink = miss.is_target ? miss.op.as<meta::Unlink>() : nullptr;
+  if (unlink != nullptr && shared_.holds(unlink->parent)) return next_in_sequence(miss.inode, batch.size);
   if (unlink == nullptr || batch.order == DelegationBatch::Order::nearby) {
     std::vector<InodeId> files = leases_.files_read_near(miss.inode, batch.size);
     std::erase_if(files, [this](InodeId file) { return policy_->is_contended(file); });
@@ -108,20 +109,20 @@ Task<void> Delegations::acquire_uncontended(ShardId shard, meta::AcquireFree wan
   trim();
 }
 
-// The reply to a create has the write lease and, unless the file has ACLs, all of its rows.
-void Delegations::adopt_created(u64 started, const Buffer& reply) {
-  const Result<meta::InodeReply> created = wire::decode<meta::InodeReply>(reply);
-  if (!created || created->inode.type != FileType::regular || created->inode.flags != 0) return;
-  const InodeId file = created->inode.id;
+// For a reply that has brought the write lease. Unless the file has ACLs, that is enough to delegate it.
+void Delegations::adopt_file(u64 started, const Inode& inode) {
+  if (inode.type != FileType::regular || inode.flags != 0) return;
+  const InodeId file = inode.id;
   const u64 since = leases_.write_since(file);
   if (since == 0 || !leases_.is_unchanged_since(file, started) || !is_enabled(file.shard())) return;
   // Another thread may have found the name before this reply arrived.
   if (held_.contains(file) || loading_.contains(file) || in_flight_.contains(file) || steps_.touches(file))
     return;
-  session_.server_clock().saw(created->inode.changed);
+  session_.server_clock().saw(inode.changed);
   rows_.set_shard_count(session_.router().shard_count());
-  rows_.put_inode(created->inode);
-  held_[file] = {.since = since, .current = true, .whole = true, .used = common_.env.now()};
+  rows_.put_inode(inode);
+  held_[file] = {
+      .since = since, .current = true, .whole = inode.allocated_bytes == 0, .used = common_.env.now()};
   trim();
 }
 
@@ -133,8 +134,11 @@ Task<Result<bool>> Delegations::load(InodeId inode, const Loading* loading, Need
   request.write = true;
   request.only_if_free =
       needs == Needs::locks && !policy_->should_recall_for_locks(inode, leases_.attributes(inode));
-  const Buffer reply =
-      co_await session_.send_to_servers(inode.shard(), meta::AcquireLease::kKind, {}, wire::encode(request));
+  Result<Buffer> body =
+      co_await session_.send_to_servers(inode.shard(), meta::AcquireLease::kKind, {}, wire::encode(request))
+          .result();
+  if (!body && body.error().code == Errc::conflict) policy_->on_refused(inode);  // it is shared
+  const Buffer reply = co_await std::move(body);
   Inode now = (co_await wire::decode<meta::InodeReply>(reply)).inode;
   session_.server_clock().saw(now.changed);
   rows_.set_shard_count(session_.router().shard_count());

@@ -45,6 +45,7 @@ class Delegations::SynchronousChange {
     for (const InodeId inode : inodes_) {
       held_.in_flight_.insert(inode);
       held_.invalidate_load(inode);
+      held_.shared_.retire_names(inode);
     }
   }
   SynchronousChange(const SynchronousChange&) = delete;
@@ -65,7 +66,7 @@ class Delegations::SynchronousChange {
 // True if the servers must have all changes before they get this request.
 bool Delegations::must_flush_before(const Operation& op, bool changes,
                                     const std::optional<meta::Claims>& claims) const {
-  if (steps_.empty()) return false;
+  if (steps_.empty() || is_unaffected_lookup(op)) return false;
   if (changes || op.reads_unnamed) return true;
   if (op.returns_entries && !claims) return true;
   return claims &&
@@ -164,7 +165,9 @@ Task<Result<Buffer>> Delegations::send(const Operation& op, cluster::RequestId i
     if (const auto file = files_.find(claims->named.front()); file != files_.end())
       file->second.data_version += op.attributes_only ? 0 : 1;
   if (changes) follow(op, claims, reply, entries);
-  if (reply && op.is<meta::Create>() && id.session == session_.id()) adopt_created(started, *reply);
+  if (reply && op.is<meta::Create>() && id.session == session_.id())
+    if (const auto created = wire::decode<meta::InodeReply>(*reply)) adopt_file(started, created->inode);
+  if (const auto* lookup = op.as<meta::Lookup>()) shared_.note_reply(lookup->parent);
   if (reply && !overtaken.empty() && !CFS_MUTANT(client_listing_shows_old_inodes))
     co_return without_attributes(op, *reply, overtaken);
   co_return reply;
@@ -177,7 +180,8 @@ Task<Result<std::vector<EntryChange>>> Delegations::fetch_entries(const Operatio
   // Decided once: a directory that stays cached must learn of both names.
   std::set<InodeId> refreshed;
   for (const auto& [directory, name] : op.old_names)
-    if (const auto known = rows_.find_inode(directory); known && policy_->should_refresh(*known))
+    if (const auto known = rows_.find_inode(directory);
+        known && !shared_.holds(directory) && policy_->should_refresh(*known))
       refreshed.insert(directory);
   for (const auto& [directory, name] : op.old_names) {
     if (!refreshed.contains(directory)) continue;

@@ -27,6 +27,7 @@ struct LeaseCounts {  // totals
   u64 sessions_lost = 0;
   u64 answered_here = 0;  // lookups, attributes and opens without a message
   u64 range_writes = 0;
+  u64 returned_in_bulk = 0;
 };
 
 class LeaseCache {

@@ -22,7 +22,7 @@ Task<Result<net::Reply>> nothing() { co_return net::Reply{wire::encode(net::Empt
 
 LeaseSession::LeaseSession(Common common, net::Client* rpc, net::MethodTable* pushes, ClusterSession& session,
                            LeaseCache& leases, LeaseClock& clock, ShardLeaders& leaders,
-                           const OpenFiles& files)
+                           const OpenFiles& files, SharedLeases& shared)
     : common_(common),
       rpc_(rpc),
       session_(session),
@@ -30,6 +30,7 @@ LeaseSession::LeaseSession(Common common, net::Client* rpc, net::MethodTable* pu
       clock_(clock),
       leaders_(leaders),
       files_(files),
+      shared_(shared),
       lock_released_(common.env.executor()) {
   if (pushes == nullptr) return;
   pushes->add(meta::LockReleased::kMethod, [this](net::Request) {
@@ -128,7 +129,8 @@ Task<void> LeaseSession::reclaim(ShardId shard, Term term, runtime::Instant sent
   std::vector<meta::RangeLease> ranges = files_.range_leases_in(shard);
   Result<meta::Nothing> done;
   for (std::size_t at = 0;; at += kReclaimAtOnce) {
-    meta::ReclaimLeases message;
+    meta::ReclaimSharedLeases message;
+    if (at == 0) message.shared = shared_.reclaim(shard);
     message.session = session;
     message.term = term;
     const std::size_t end = std::min(held.size(), at + kReclaimAtOnce);

@@ -5,6 +5,7 @@
 
 #include "client/detail/files/open_files.h"
 #include "client/detail/leases/lease_cache.h"
+#include "client/detail/leases/shared_leases.h"
 #include "client/detail/session/keep_alive_routes.h"
 #include "client/detail/session/session.h"
 
@@ -13,7 +14,8 @@ namespace claudefs::client {
 class LeaseSession {
  public:
   LeaseSession(Common common, net::Client* rpc, net::MethodTable* pushes, ClusterSession& session,
-               LeaseCache& leases, LeaseClock& clock, ShardLeaders& leaders, const OpenFiles& files);
+               LeaseCache& leases, LeaseClock& clock, ShardLeaders& leaders, const OpenFiles& files,
+               SharedLeases& shared);
   bool has_connection() const { return rpc_ != nullptr; }
   Task<void> keep_alive();    // runs until the file system stops
   Task<void> first_answer();  // to a keep-alive; the servers' time is known from then on
@@ -43,6 +45,7 @@ class LeaseSession {
   LeaseClock& clock_;
   ShardLeaders& leaders_;
   const OpenFiles& files_;
+  SharedLeases& shared_;
   std::vector<meta::KeepAlive::Release> giving_back_;  // leases given back, their leaders are being told now
   KeepAliveRoutes routes_;
   std::set<NodeId> asking_;

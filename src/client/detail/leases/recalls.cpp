@@ -30,7 +30,8 @@ bool retain_pages(OpenFiles& files, KernelTrust& kernel, InodeId inode) {
 
 Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
                  LeaseClock& clock, KernelTrust& kernel, OpenFiles& files, PurgeGuard& purge_guard,
-                 WriteLeases& write_leases, WriteBack& write_back, Delegations& held, Promises& promises)
+                 WriteLeases& write_leases, WriteBack& write_back, Delegations& held, Promises& promises,
+                 SharedLeases& shared)
     : common_(common),
       session_(session),
       leases_(leases),
@@ -41,7 +42,8 @@ Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& sessio
       write_leases_(write_leases),
       write_back_(write_back),
       held_(held),
-      promises_(promises) {
+      promises_(promises),
+      shared_(shared) {
   if (pushes == nullptr) return;
   pushes->add(meta::Recall::kMethod, [this](net::Request request) { return on_recall(std::move(request)); });
   pushes->add(meta::RecallIdle::kMethod, std::bind_front(&Recalls::on_bulk_recall, this));
@@ -68,6 +70,10 @@ Task<void> Recalls::obey(meta::Recall recall) {
   ++leases_.counts().recalls;
   leases_.counts().last_recalled = recall.inode;
   leases_.void_older_grants(recall);
+  if (shared_.size() != 0) {
+    co_await return_shared(recall.inode);
+    if (recall.session != session_.id()) co_return;
+  }
   if (const FilePtr file = files_.find(recall.inode)) {
     co_await return_ranges(file);
     if (recall.session != session_.id()) co_return;
@@ -121,6 +127,7 @@ Task<void> Recalls::return_idle(meta::RecallIdle recall, std::shared_ptr<meta::R
     else if (left == LeaseMode::none)
       co_await kernel_.forget_inherited(file);
     reply->returned.push_back(file);
+    ++leases_.counts().returned_in_bulk;
   }
   co_await kernel_.catch_up();
 }
@@ -139,7 +146,19 @@ Task<void> Recalls::return_ranges(FilePtr file) {
   co_await purge_guard_.tell(file->id());
 }
 
+// The kernel caches nothing under a shared lease.
+Task<void> Recalls::return_shared(InodeId place) {
+  const SharedLeases::LeasePtr lease = shared_.begin_return(place);
+  if (lease == nullptr) co_return co_await shared_.returned(place);
+  std::vector<Task<void>> commits;
+  commits.push_back(held_.give_back_names(place));
+  commits.push_back(shared_.commit_time(lease));
+  co_await runtime::join_all(common_.env.executor(), std::move(commits));
+  shared_.end_return(lease);
+}
+
 Task<void> Recalls::leave_all() {
+  for (const InodeId place : shared_.places()) co_await return_shared(place);
   const std::map<InodeId, FilePtr> open = files_.all();
   for (const auto& entry : open) co_await return_ranges(entry.second);
   for (const InodeId inode : leases_.all_granted()) {
