@@ -10,7 +10,9 @@
 #include "meta/lease_operations.h"
 #include "meta/service/lease_table.h"
 #include "meta/service/lock_waits.h"
+#include "meta/service/sharing_policy.h"
 #include "meta/shard_service.h"
+#include "meta/shared_directory.h"
 #include "meta/snapshots.h"
 #include "runtime/scope.h"
 #include "runtime/sync.h"
@@ -26,10 +28,19 @@ struct SnapshotWindow {
   std::map<SessionId, std::vector<InodeId>> recalled;  // from clients of older releases
 };
 
+// One session goes through files on which another one has leases.
+struct LeaseSweep {
+  using Key = std::tuple<SessionId, SessionId, bool>;  // the session, the holder, Recall::keep_read
+  InodeId last{};                                      // the file of the last recall
+  InodeId end{};                                       // the highest one that was recalled with it
+  std::size_t window = 0;                              // files that follow a recall
+  runtime::Instant until{};
+};
+
 // A shard that this node leads.
 struct LedShard {
   LedShard(ShardId shard_, Term term_, runtime::Instant now, runtime::Executor& executor)
-      : shard(shard_), term(term_), since(now), changed(executor) {}
+      : shard(shard_), term(term_), since(now), changed(executor), drained(executor) {}
   ShardId shard;
   Term term;
   runtime::Instant since;
@@ -47,6 +58,10 @@ struct LedShard {
   std::map<SessionId, runtime::Instant> left_locks;  // sessions that have ended, since when as far as we know
   runtime::Condition changed;
   std::map<InodeId, runtime::Instant> contended;  // directories that get no read leases until then
+  std::map<LeaseSweep::Key, LeaseSweep> sweeps;
+  SharingPolicy sharing;
+  std::set<InodeId> watched;   // shared directories that have a watch_shared()
+  runtime::Condition drained;  // hundreds may wait for it, so it is not `changed`
 };
 using LedPtr = std::shared_ptr<LedShard>;
 
@@ -72,6 +87,7 @@ class LeaseKeeper {
    public:
     Guard() = default;
     Guard(LedPtr led, SessionId session, std::vector<InodeId> changes);
+    Guard(LedPtr led, SessionId session, const Claims& claims);  // also keeps shared leases and names away
     Guard(Guard&& other) noexcept = default;
     Guard& operator=(Guard&& other) noexcept;
     ~Guard() { release(); }
@@ -82,10 +98,13 @@ class LeaseKeeper {
     LedPtr led_;
     SessionId session_{};
     std::vector<InodeId> changes_;
+    std::vector<SharedTable::Name> names_;
   };
   // Recalls the leases that are in the way and waits until they are gone. Errors: not_leader; unavailable if
   // it takes long (ask again: the recalls go on meanwhile). `commit`: the request, if it is a TimedWrite.
   runtime::Task<Result<Guard>> admit(ShardId shard, SessionId session, Claims claims, Buffer commit = {});
+  // Recalls others' leases on those of the files that they do not use. Waits only briefly for the replies.
+  runtime::Task<void> recall_idle(LedPtr led, SessionId session, std::vector<InodeId> files, bool keep_read);
   // For questions. A client that got an answer would lay its lost writes over what others have written since.
   Result<void> check_not_fenced(const LedShard& led, SessionId session) const;
   // True if no lease is in the way now.
@@ -96,6 +115,8 @@ class LeaseKeeper {
              cluster::LeaseGrants* out);
   // For inodes that the session has made by itself, where no answer goes to it.
   void grant_made(LedShard& led, SessionId session, const std::vector<InodeId>& inodes);
+  // After a request has succeeded. Returns a directory for each change of an entry in one that many share.
+  std::vector<InodeId> note_changes(LedShard& led, SessionId session, const Claims& claims);
   bool is_held(ShardId shard, InodeId inode) const;  // by a client, for writing
   std::vector<SessionId> recalled_sessions() const;
   bool may_show(const LedShard& led, SessionId session, InodeId inode) const;
@@ -125,9 +146,27 @@ class LeaseKeeper {
   void restore_ranges(LedShard& led, SessionId session, const RangeLease& lease);
   void recall_idle_ranges(const LedPtr& led);
 
+  // lease_shared.cpp
+  runtime::Task<Result<Buffer>> share_directory(cluster::ShardRequest request, cluster::LeaseGrants* grants);
+  runtime::Task<Result<bool>> wait_to_share(LedPtr led, SessionId session, InodeId directory,
+                                            runtime::Instant deadline);
+  void grant_shared(const LedPtr& led, SessionId session, InodeId directory);
+  void restore_shared(const LedPtr& led, SessionId session, const SharedLease& lease);
+  runtime::Task<void> watch_shared(LedPtr led, InodeId directory);
+  runtime::Task<Result<Buffer>> commit_shown_time(cluster::ShardRequest request);
+  static bool conflicts_with_shared(const LedShard& led, SessionId session, const Claims& claims);
+  // Returns when to call it again, at the latest `deadline`.
+  runtime::Instant recall_shared(const LedPtr& led, SessionId session, const Claims& claims,
+                                 runtime::Instant deadline);
+  bool finish_drains(LedShard& led, const Claims& claims);  // false: promised steps have not arrived yet
+
   void start_recall(const LedPtr& led, InodeId inode, SessionId holder, bool keep_read,
                     bool by_servers = false);
   runtime::Task<void> recall(LedPtr led, InodeId inode, SessionId holder, bool keep_read, bool by_servers);
+  void recall_for(const LedPtr& led, SessionId session, InodeId inode, SessionId holder, bool keep_read);
+  void start_bulk_recall(const LedPtr& led, SessionId holder, std::vector<InodeId> files, bool keep_read);
+  runtime::Task<void> bulk_recall(LedPtr led, SessionId holder, std::vector<InodeId> files, bool keep_read,
+                                  std::shared_ptr<net::Channel> channel);
   runtime::Task<void> fence(LedPtr led, SessionId session, std::string_view why);
   void forget_session(LedShard& led, SessionId session);
   void lock_released_all(LedShard& led);
@@ -158,6 +197,7 @@ class LeaseKeeper {
     std::shared_ptr<const net::Subject> from;
     KeepAlive::About about;
     runtime::Duration silent_after = kSessionSilent;
+    bool knows_bulk_recall = true;
   };
   std::map<SessionId, Heard> heard_;
   LockWaits waits_;

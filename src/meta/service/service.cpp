@@ -342,6 +342,7 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
   // even if this node stops leading meanwhile.
   if (!CFS_MUTANT(meta_query_without_barrier)) co_await parts_.raft.read_barrier(request.shard);
   ShardMachine& machine = *shards_.at(request.shard)->machine;
+  bool may_recall_idle = request.kind == ReadDirectory::kKind;
   for (bool is_cold = false, is_warm = false;;) {
     if (is_cold) {
       co_await warm(request, decoded);
@@ -373,12 +374,22 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
     co_await leases_.check_not_fenced(*guard.led(), request.id.session);
     // From here to the grant no other task runs.
     std::optional<DecodedRequest::Answer> found;
+    std::vector<InodeId> hidden;
     try_reads([&] {
       if (!leases_.free_for(*guard.led(), session, decoded->claims(machine.reader()))) return;
-      found = decoded->read(machine.reader(),
-                            [&](InodeId inode) { return leases_.may_show(*guard.led(), session, inode); });
+      found = decoded->read(machine.reader(), [&](InodeId inode) {
+        const bool may_show = leases_.may_show(*guard.led(), session, inode);
+        if (!may_show) hidden.push_back(inode);
+        return may_show;
+      });
     });
     if (!found) continue;
+    // In a shared directory, reading again would interrupt its writers again.
+    if (!hidden.empty() && std::exchange(may_recall_idle, false) &&
+        !guard.led()->sharing.is_active(claims.named.front(), parts_.env.now())) {
+      co_await leases_.recall_idle(guard.led(), session, std::move(hidden), true);
+      continue;
+    }
     DecodedRequest::Answer& answer = *found;
     if (answer.reply || answer.reply.error().code == Errc::not_found)
       leases_.grant(*guard.led(), session, answer.shown, 0, grants);
@@ -426,7 +437,9 @@ runtime::Task<Result<Buffer>> Service::run_under_leases(cluster::ShardRequest re
   if (in_flight != in_flight_.end()) in_flight->second->admitted = guard.led()->term;
   Result<Buffer> result = co_await run(request, decoded).result();
   if (!result) co_return result;
+  const std::vector<InodeId> crowded = leases_.note_changes(*guard.led(), session, claims);
   if (change_listener_) change_listener_(request.shard, claims.changes);
+  if (change_listener_ && !crowded.empty()) change_listener_(request.shard, crowded);
   const DecodedRequest::Effect effect = decoded->effect_of(*result);
   for (const InodeId inode : effect.unlocked) leases_.lock_released(*guard.led(), inode);
   // Meanwhile another request may have put another inode behind the name: recall the leases on that one too.
