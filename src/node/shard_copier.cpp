@@ -7,6 +7,7 @@
 #include "data/backup.h"
 #include "data/restore.h"
 #include "meta/level.h"
+#include "meta/warming.h"
 #include "net/partition.h"
 #include "node/part_writer.h"
 #include "runtime/compute.h"
@@ -90,20 +91,40 @@ Task<Result<std::string>> read_increment_keys(CopyStore objects, ShardId shard, 
   co_return keys;
 }
 
-Task<Result<void>> write_all(runtime::Env* env, meta::ShardCut* cut, PartWriter* out) {
-  for (;;) {
+// A cut reads on the reactor. These read ahead in the current state, which has mostly the same blocks.
+void read_piece_ahead(const meta::ReadContext& state, const std::string& from) {
+  constexpr u64 kAheadBytes = 1_MiB + 64_KiB;  // a little more than a piece
+  u64 bytes = 0;
+  state.scan({}, from, [&bytes](std::string_view key, std::string_view value) {
+    bytes += key.size() + value.size();
+    return bytes < kAheadBytes;
+  });
+}
+void read_keys_ahead(const meta::ReadContext& state, const std::vector<std::string>& keys) {
+  for (const std::string& key : keys)
+    state.scan({}, key, [](std::string_view, std::string_view) { return false; });
+}
+
+Task<Result<void>> write_all(runtime::Env* env, meta::ShardMachine* machine, meta::ShardCut* cut,
+                             PartWriter* out) {
+  for (std::string last;;) {
+    co_await machine->warm(meta::reads_by(read_piece_ahead, last));
     const Buffer piece = co_await cut->all().next();
     if (piece.empty()) co_return Result<void>();
+    last = (co_await meta::rows_in_piece(piece)).back().key;
     co_await out->add(piece);
     co_await env->executor().sleep(1ms);  // reading takes this thread's time
   }
 }
 
-Task<Result<void>> write_changes(runtime::Env* env, meta::ShardCut* cut, std::vector<std::string_view> keys,
-                                 PartWriter* out) {
+Task<Result<void>> write_changes(runtime::Env* env, meta::ShardMachine* machine, meta::ShardCut* cut,
+                                 std::vector<std::string_view> keys, PartWriter* out) {
   for (std::size_t done = 0; done < keys.size(); done += kKeysAtOnce) {
     const std::size_t count = std::min(kKeysAtOnce, keys.size() - done);
-    const meta::ChangedRows changed = co_await cut->read(std::span(keys).subspan(done, count));
+    const std::span batch = std::span(keys).subspan(done, count);
+    co_await machine->warm(
+        meta::reads_by(read_keys_ahead, std::vector<std::string>(batch.begin(), batch.end())));
+    const meta::ChangedRows changed = co_await cut->read(batch);
     co_await out->add(wire::encode(changed));
     co_await env->executor().sleep(1ms);
   }
@@ -267,11 +288,11 @@ Task<Result<void>> ShardCopier::write(ShardId shard, JobPtr job) {
     CFS_PROBE(node_shard_changes_copied, "a copy has only what changed in a shard");
     std::vector<std::string_view> keys = co_await sort_keys(parts_.env, changed);
     remember_keys(shard, job->order.before, job->order.copy, keys);
-    co_await write_changes(&parts_.env, &rows, std::move(keys), &out);
+    co_await write_changes(&parts_.env, parts_.service.machine(shard), &rows, std::move(keys), &out);
   } else {
     parts.clear();
     increments_.erase(shard);
-    co_await write_all(&parts_.env, &rows, &out);
+    co_await write_all(&parts_.env, parts_.service.machine(shard), &rows, &out);
   }
   co_await out.finish();
   if (CFS_MUTANT(node_copy_forgets_a_part) && parts.size() > 1) parts.pop_back();

@@ -5,6 +5,7 @@
 
 #include "data/capacity.h"
 #include "data/detail/background/queues.h"
+#include "data/detail/background/segment_reads.h"
 #include "data/detail/holder/handlers.h"
 #include "data/detail/holder/scrubber.h"
 #include "data/detail/holder/strip_server.h"
@@ -46,6 +47,10 @@ constexpr runtime::Duration kSweepShardsFirst =
     30s;  // what left flash while the node was away still fills it
 constexpr runtime::Duration kReportEvery = 1s;
 
+Task<void> warm_if_here(meta::ShardMachine* machine, meta::ShardMachine::Reads reads) {
+  if (machine != nullptr) co_await machine->warm_if_cold(std::move(reads));
+}
+
 // What the reactors of a node share.
 struct NodeLimits {
   Throttle::SharedPtr throttle = std::make_shared<Throttle::Shared>();
@@ -78,7 +83,7 @@ struct Core {
                    cold,
                    limits.semaphores,
                    [service = &parts.service](ShardId shard, meta::ShardMachine::Reads reads) {
-                     return service->machine(shard)->warm_if_cold(std::move(reads));
+                     return warm_if_here(service->machine(shard), std::move(reads));
                    }},
         indexer(background),
         sealer(background),
@@ -142,6 +147,7 @@ void add_task(meta::ShardService& service, CorePtr core, Worker Core::* worker) 
 Task<Result<Buffer>> summarize(CorePtr core, meta::ShardService* service, ShardId shard, Buffer body) {
   const StorageSummary op = co_await wire::decode<StorageSummary>(body);
   co_await service->barrier(shard);
+  co_await core->background.warm(shard, meta::reads_of_row(kTotalsKey));
   StorageSummaryReply reply;
   core->repairer.summarize(shard, op, reply);
   core->reclaimer.summarize(shard, reply);
@@ -162,6 +168,7 @@ Task<Result<Buffer>> report_outlook(CorePtr core, meta::ShardService* service, S
 Task<Result<Buffer>> take_report(CorePtr core, meta::ShardService* service, ShardId shard, Buffer body) {
   const ReportBadCopy bad = co_await wire::decode<ReportBadCopy>(body);
   co_await service->barrier(shard);
+  co_await core->background.warm(shard, meta::reads_by(read_segment_rows, bad.segment));
   co_return wire::encode(ReportBadCopyReply{core->repairer.report(shard, bad)});
 }
 Task<Result<Buffer>> report_reencryption(CorePtr core, meta::ShardService* service, ShardId shard, Buffer) {
@@ -171,6 +178,7 @@ Task<Result<Buffer>> report_reencryption(CorePtr core, meta::ShardService* servi
 Task<Result<Buffer>> warm(CorePtr core, meta::ShardService* service, ShardId shard, Buffer body) {
   const WarmSegments op = co_await wire::decode<WarmSegments>(body);
   co_await service->barrier(shard);
+  co_await core->background.warm(shard, reads_of_segments(op.segments));
   co_return wire::encode(WarmSegmentsReply{core->warmer.ask(shard, op)});
 }
 // Only hints, so no read barrier wakes a quiescent group for them.
@@ -178,6 +186,9 @@ Task<Result<Buffer>> count_reads(CorePtr core, meta::ShardService*, ShardId shar
   const ReportReads op = co_await wire::decode<ReportReads>(body);
   core->reducer.spare(op.read_in_parts);
   if (core->cold.of(core->background, shard) == nullptr) co_return wire::encode(ReportReads::Reply{false});
+  const std::span reported =
+      std::span(op.segments).first(std::min(op.segments.size(), ReportReads::kSegmentsMax));
+  co_await core->background.warm(shard, reads_of_segments(std::vector(reported.begin(), reported.end())));
   WarmSegments repeated;
   repeated.segments =
       core->evictor.reads(shard).add(*core->background.state(shard), op, core->background.env.now());
@@ -229,6 +240,7 @@ Task<Result<Buffer>> keep_segments(meta::ShardService* service, ShardId shard, c
                                    Buffer body) {
   KeepSegments op = co_await wire::decode<KeepSegments>(body);
   co_await service->barrier(shard);
+  co_await service->machine(shard)->warm_if_cold(reads_of_segments(op.segments));
   const meta::ReadContext& state = service->machine(shard)->reader();
   const u64 now = std::min(meta::hlc_of(service->env().wall_now()), op.until).value;
   const Hlc half_way{std::midpoint(now, op.until.value)};  // for promises that are shorter than the slack

@@ -71,14 +71,9 @@ Redundancy wanted_of(const meta::ReadContext& context, SegmentId segment) {
 
 Wants load_wants(const meta::ReadContext* context, const std::vector<SegmentRecord>& segments) {
   Wants out;
-  bool any = false;
-  if (context != nullptr)
-    context->scan(kWantedSegmentPrefix, kWantedSegmentPrefix, [&](std::string_view, std::string_view) {
-      any = true;
-      return false;
-    });
+  if (context == nullptr) return out;
   for (const SegmentRecord& segment : segments)
-    if (const Redundancy wanted = any ? wanted_of(*context, segment.id) : Redundancy{}; wanted.is_set())
+    if (const Redundancy wanted = wanted_of(*context, segment.id); wanted.is_set())
       out.emplace(segment.id, wanted);
   return out;
 }

@@ -4,6 +4,7 @@
 #include "meta/feed/catalog.h"
 #include "meta/feed/log.h"
 #include "meta/hlc.h"
+#include "meta/warming.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
@@ -20,6 +21,14 @@ Hlc time_at(ShardService& service, ShardId shard) {
   return std::max(hlc_of(service.env().wall_now()), service.machine(shard)->last_hlc());
 }
 
+std::vector<history::KeyValue> feed_heads(const ReadContext& state) {
+  return history::read_rows(state, key_of(Section::head).take(), history::kAllRows);
+}
+
+bool is_due_for_trim(const ReadContext& state, const std::string& head, Hlc now) {
+  return state.get(head) && needs_trim(state, history::volume_in(head), now);
+}
+
 Task<void> trim_feeds(ShardService* service, ShardId shard, Term) {
   runtime::Env& env = service->env();
   const ShardMachine& machine = *service->machine(shard);
@@ -27,10 +36,9 @@ Task<void> trim_feeds(ShardService* service, ShardId shard, Term) {
     co_await env.executor().sleep_until(runtime::next_round(env.now(), 5s));
     if (!machine.may_have_feed()) continue;
     const Hlc now = time_at(*service, shard);
-    for (const history::KeyValue& head :
-         history::read_rows(machine.reader(), key_of(Section::head).take(), history::kAllRows)) {
+    for (const history::KeyValue& head : co_await read_warmed(*service, shard, feed_heads)) {
       const TrimFeed trim{history::volume_in(head.key), kRowsPerTrim};
-      while (machine.reader().get(head.key) && needs_trim(machine.reader(), trim.volume, now)) {
+      while (co_await read_warmed(*service, shard, is_due_for_trim, head.key, now)) {
         const runtime::Instant began = env.now();
         if (!runtime::report_outcome("feed_trim", co_await service->propose_op(shard, trim), shard)) break;
         co_await env.executor().sleep(env.now() - began + 1ms);  // clients come first
@@ -56,7 +64,7 @@ Task<void> watch_consumers(ShardService* service, ShardId shard, Term) {
   for (;;) {
     co_await service->env().executor().sleep_until(runtime::next_round(service->env().now(), 15s));
     if (!machine.may_have_feed()) continue;
-    for (const Feed& feed : all_feeds(machine.reader())) {
+    for (const Feed& feed : co_await read_warmed(*service, shard, all_feeds)) {
       if (is_deleted(machine.reader(), feed.volume))
         runtime::report_outcome("feed_removal", co_await service->propose_op(shard, SetFeed(feed.volume, 0)),
                                 shard);

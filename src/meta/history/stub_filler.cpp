@@ -11,6 +11,7 @@
 #include "meta/history/commands.h"
 #include "meta/history/versions.h"
 #include "meta/lease_operations.h"
+#include "meta/warming.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
 #include "runtime/scope.h"
@@ -127,10 +128,11 @@ Task<void> StubFiller::flatten(ShardId shard, Term) {
   const ReadContext& state = service_.machine(shard)->reader();
   std::string cursor;  // so that a stub that fails does not block the others
   for (;;) {
-    if (!is_used(state, Table::clone)) {
+    if (!co_await read_warmed(service_, shard, is_used, Table::clone)) {
       co_await runtime::sleep_until_round(env.executor(), 1s);
       continue;
     }
+    co_await service_.machine(shard)->warm_if_cold(reads_of_scan(stubs_key(), kConcurrentFills, cursor));
     const runtime::Instant began = env.now();
     std::vector<Task<Result<void>>> fills;
     for (const KeyValue& row : read_rows(state, stubs_key(), kConcurrentFills, std::exchange(cursor, {}))) {
@@ -139,6 +141,7 @@ Task<void> StubFiller::flatten(ShardId shard, Term) {
     }
     for (const Result<void>& filled : co_await runtime::join_all(env.executor(), std::move(fills)))
       runtime::report_outcome("clone_flatten", filled, shard);
+    co_await service_.machine(shard)->warm_if_cold(reads_of_scan(clones_key()));
     for (const KeyValue& row : read_rows(state, clones_key(), kAllRows))
       if (decode_row<CloneState>(row.value).ended)
         runtime::report_outcome("clone_flatten",

@@ -11,6 +11,7 @@
 #include "meta/hlc.h"
 #include "meta/recovery_points.h"
 #include "meta/retention/checks.h"
+#include "meta/warming.h"
 #include "runtime/backoff.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
@@ -52,6 +53,22 @@ std::vector<SnapshotId> expired_snapshots(const ReadContext& state, VolumeId vol
   return expired;
 }
 
+// The reads of each round of CatalogWorker::poll(). Returns false if there are no snapshots.
+bool read_catalog_queues(const ReadContext& state) {
+  if (!is_used(state, Table::snapshot)) return false;
+  for (const Section section : {Section::queued, Section::flattening}) reads_of_scan(row_key(section))(state);
+  return true;
+}
+
+// Likewise for maintain_shard().
+bool read_maintenance_queues(const ReadContext& state) {
+  if (!is_used(state, Table::snapshot)) return false;
+  reads_of_scan(row_key(Section::frozen))(state);
+  for (const Section section : {Section::dropped, Section::indexing})
+    (void)first_row(state, row_key(section));
+  return true;
+}
+
 // Works on each volume with one task at a time.
 class CatalogWorker {
  public:
@@ -60,12 +77,13 @@ class CatalogWorker {
         state_(service.machine(kCatalogShard)->reader()),
         scope_(service.env().executor()) {}
 
-  void poll() {
-    if (!is_used(state_, Table::snapshot)) return;
+  Task<void> poll() {
+    if (!co_await read_warmed(service_, kCatalogShard, read_catalog_queues)) co_return;
     start_for(Section::queued);
     start_for(Section::flattening);
     if (now() >= next_measure_) scope_.spawn(measure_space());
-    if (now() < next_schedule_) return;
+    if (now() < next_schedule_) co_return;
+    co_await service_.machine(kCatalogShard)->warm_if_cold(reads_of_scan(row_key(Section::catalog)));
     next_schedule_ = now() + kScheduleInterval;
     std::erase_if(timers_, [this](const auto& each) {
       return !running_.contains(each.first) && is_deleted(state_, each.first);
@@ -121,7 +139,9 @@ class CatalogWorker {
       timers.retry.reset();
     }
     if (!deleted && now() < timers.expiry) co_return Result<void>();
-    DeleteSnapshots expire{volume, expired_snapshots(state_, volume, seconds())};
+    std::vector<SnapshotId> expired =
+        co_await read_warmed(service_, kCatalogShard, expired_snapshots, volume, seconds());
+    DeleteSnapshots expire{volume, std::move(expired)};
     const bool is_all = expire.ids.size() <= kMaxSnapshotBatch;
     if (!is_all) expire.ids.resize(kMaxSnapshotBatch);
     if (!expire.ids.empty()) co_await service_.propose_op(kCatalogShard, std::move(expire));
@@ -163,7 +183,7 @@ Task<void> run_catalog(ShardService* service, ShardId shard, runtime::Condition*
   CatalogWorker worker(*service);
   for (;;) {
     co_await queued->wait_until(runtime::next_round(service->env().now(), 1s));
-    worker.poll();
+    co_await worker.poll();
   }
 }
 
@@ -192,7 +212,7 @@ Task<void> maintain_shard(ShardService* service, ShardId shard, std::shared_ptr<
     co_await env.executor().sleep_until(next);
     const runtime::Instant began = env.now();
     next = runtime::next_round(began, 1s);
-    if (!is_used(state, Table::snapshot)) continue;
+    if (!co_await read_warmed(*service, shard, read_maintenance_queues)) continue;
     auto before = std::exchange(frozen_since, {});
     for (const KeyValue& row : read_rows(state, row_key(Section::frozen), kAllRows)) {
       const SnapshotRef ref{volume_in(row.key), SnapshotId{decode_row<NumberRecord>(row.value).value}};

@@ -3,6 +3,7 @@
 #include "meta/replica/open_files.h"
 #include "meta/retention/rows.h"
 #include "meta/service/namespace_service.h"
+#include "meta/warming.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
@@ -17,8 +18,15 @@ bool has_deadlines(const ReadContext& state) {
   return !expiring_by(state, ~u64{0}, 1).empty() || !candidates_due_by(state, INT64_MAX, 1).empty();
 }
 
+void read_due_rows(const ReadContext& state, i64 now) {
+  (void)stored_clock(state);
+  (void)expiring_by(state, ~u64{0}, kBatchSize);
+  (void)candidates_due_by(state, now, kBatchSize);
+}
+
 // Returns true if more is due.
 runtime::Task<Result<bool>> advance_shard(NamespaceService& leader, ShardId shard) {
+  co_await leader.service().machine(shard)->warm_if_cold(reads_by(read_due_rows, leader.now().seconds));
   const ReadContext& state = leader.state(shard);
   const runtime::Instant now = leader.service().env().now();
   const u64 clock = leader.retention_clocks().read(*leader.service().machine(shard), now);
@@ -53,7 +61,7 @@ runtime::Task<void> run_clock(NamespaceService* leader, ShardId shard) {
   const auto stored = std::make_shared<runtime::Condition>(executor);
   leader->service().machine(shard)->set_retention_listener([stored] { stored->notify_all(); });
   for (;;) {
-    if (!has_deadlines(leader->state(shard))) co_await stored->wait();
+    if (!co_await read_warmed(leader->service(), shard, has_deadlines)) co_await stored->wait();
     co_await runtime::sleep_until_round(executor, 1s);
     for (;;) {
       const Result<bool> more = co_await advance_shard(*leader, shard);

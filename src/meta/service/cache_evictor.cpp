@@ -9,6 +9,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/hlc.h"
 #include "meta/service/cache_counters.h"
+#include "meta/warming.h"
 #include "runtime/deadline.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
@@ -37,6 +38,12 @@ LruPosition eviction_cutoff(const std::map<ShardId, ReadCacheUsage::Reply>& shar
     cutoff = file.position;
   }
   return cutoff;
+}
+
+void read_eviction_rows(const ReadContext& state, VolumeId volume, const std::vector<CachedFile>& files) {
+  for (const CachedFile& file : files)
+    for (const CachedName& name : cached_names(state, volume, file.position.inode))
+      if (is_local(state, name.parent)) (void)find_dentry(state, name.parent, name.name);
 }
 
 // The work of one shard's leader for one volume.
@@ -82,7 +89,7 @@ class CacheTrimmer {
 
   Task<void> report_loop() {
     while (policy()) {
-      const CacheUsage usage = cache_usage(state(), volume_);
+      const CacheUsage usage = co_await read_warmed(service_, shard_, cache_usage, volume_);
       const CacheUsageChanged op{volume_, shard_};
       const bool has_changed = std::exchange(reported_, usage) != usage;
       if (has_changed && !co_await ask(coordinator(), op)) reported_.reset();
@@ -97,7 +104,8 @@ class CacheTrimmer {
         range.through =
             std::max(range.through, {hlc_before(hlc_of(env_.wall_now()), current->ttl_seconds * 1000), {}});
       for (;;) {
-        const std::vector<CachedFile> files = oldest_cached_files(state(), volume_, range, kBatch);
+        const std::vector<CachedFile> files =
+            co_await read_warmed(service_, shard_, oldest_cached_files, volume_, range, kBatch);
         if (files.empty()) break;
         range.after = files.back().position;
         co_await evict(files);
@@ -111,6 +119,7 @@ class CacheTrimmer {
 
   // A file that cannot be evicted now stays among the oldest, and is chosen again.
   Task<void> evict(std::vector<CachedFile> files) {
+    co_await service_.machine(shard_)->warm_if_cold(reads_by(read_eviction_rows, volume_, files));
     EvictFiles local{files.back().position, {}};
     std::vector<Task<Result<UnlinkReply>>> remote;
     for (const CachedFile& file : files)
@@ -218,7 +227,7 @@ Task<void> lead_cache_volumes(ShardService* service, std::shared_ptr<CacheTrimme
     co_await runtime::sleep_until_round(service->env().executor(), 1s);
     if (std::erase_if(own, [](const auto& each) { return each.second->has_ended(); }) != 0)
       std::erase_if(*all, [](const auto& each) { return each.second.expired(); });
-    for (const auto& [volume, policy] : cache_policies(service->machine(shard)->reader()))
+    for (const auto& [volume, policy] : co_await read_warmed(*service, shard, cache_policies))
       if (!own.contains(volume))
         (*all)[{shard, volume}] = own[volume] = std::make_shared<CacheTrimmer>(*service, shard, volume);
   }

@@ -8,6 +8,7 @@
 #include "meta/detail/trash.h"
 #include "meta/level.h"
 #include "meta/service/namespace_service.h"
+#include "meta/warming.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
@@ -28,9 +29,9 @@ constexpr std::size_t kOrphansLookedAt = 4096;   // so does this
 constexpr u32 kSpaceEvery = 4;                   // seconds
 constexpr u64 kShareForSpace = 8;                // each time, the trash gives up this part of its size
 
-bool has_sessions(const ReadContext& state) {
+bool has_rows_in(const ReadContext& state, Table which) {
   bool any = false;
-  const std::string table = key_of_table(Table::session);
+  const std::string table = key_of_table(which);
   state.scan(table, table, [&](std::string_view, std::string_view) {
     any = true;
     return false;
@@ -38,12 +39,9 @@ bool has_sessions(const ReadContext& state) {
   return any;
 }
 
-ShardMachine::Reads scan_of_orphans(std::string from) {
-  return [from = std::move(from)](const ReadContext& state) {
-    std::size_t rows = 0;
-    state.scan(key_of_table(Table::orphan), from,
-               [&](std::string_view, std::string_view) { return ++rows < kOrphansLookedAt; });
-  };
+void read_orphan_rows(const ReadContext& state, const std::string& from) {
+  reads_of_scan(key_of_table(Table::orphan), kOrphansLookedAt + 1, from)(state);
+  (void)last_suspension(state);
 }
 
 bool has_more_work(std::string_view task, const Result<bool>& more, ShardId shard) {
@@ -54,6 +52,7 @@ bool has_more_work(std::string_view task, const Result<bool>& more, ShardId shar
 
 runtime::Task<void> NamespaceService::format(ShardId shard, Term) {
   if (shard != kRootInode.shard()) co_return;
+  co_await service_.machine(shard)->warm_if_cold(reads_of_row(inode_key(kRootInode)));
   while (!service_.machine(shard)->reader().get(inode_key(kRootInode))) {
     const Result<Nothing> done = co_await service_.propose_op(shard, Format()).result();
     if (!done) co_await service_.env().executor().sleep(200ms);
@@ -66,7 +65,8 @@ runtime::Task<void> NamespaceService::clean_up(ShardId shard, Term) {
   runtime::Env& env = service_.env();
   OrphanSearch search{.not_before = env.now() + kHoldOpenFor};
   trash_search(shard) = {.open_files_known_at = search.not_before};
-  if (co_await service_.barrier(shard).result() && !has_sessions(state(shard)))
+  if (co_await service_.barrier(shard).result() &&
+      !co_await read_warmed(service_, shard, has_rows_in, Table::session))
     trash_search(shard).open_files_known_at = env.now();
   runtime::Instant next = runtime::next_round(env.now(), 1s);
   for (u32 round = 1;; ++round) {
@@ -169,29 +169,23 @@ std::vector<InodeId> NamespaceService::purgeable(ShardId shard, OrphanSearch& se
 
 runtime::Task<Result<bool>> NamespaceService::purge(ShardId shard, OrphanSearch* search) {
   if (service_.env().now() >= search->not_before)
-    co_await service_.machine(shard)->warm_if_cold(scan_of_orphans(search->from));
+    co_await service_.machine(shard)->warm_if_cold(reads_by(read_orphan_rows, search->from));
   PurgeInodes op{purgeable(shard, *search)};
   if (!op.inodes.empty()) {
     if (level_of(state(shard)) >= kGuardedPurgeLevel) op.last_suspension = last_suspension(state(shard));
     CFS_PROBE(meta_orphans_purged, "files without names that nobody holds open go");
     co_await service_.call_op(shard, std::move(op));  // unlike propose_op, this recalls leases
   }
-  const std::string table = key_of_table(Table::purge);
-  for (;;) {
-    bool any = false;
-    state(shard).scan(table, table, [&](std::string_view, std::string_view) {
-      any = true;
-      return false;
-    });
-    if (!any) co_return !search->from.empty();
+  while (co_await read_warmed(service_, shard, has_rows_in, Table::purge))
     co_await service_.propose_op(shard, PurgeExtents());
-  }
+  co_return !search->from.empty();
 }
 
 // If space is short, deletes the oldest eighth of the trash. It does not delete more at once, because the
 // disks show the new free space only after up to half a minute.
 runtime::Task<Result<void>> NamespaceService::shrink_trash(ShardId shard, bool one_batch) {
   if (!trash_.is_space_short || !trash_.is_space_short()) co_return Result<void>();
+  co_await service_.machine(shard)->warm_if_cold(reads_of_row(usage_key()));
   const auto usage = state(shard).load<ShardUsageReply>(usage_key()).value_or(ShardUsageReply{});
   EmptyTrash op;
   op.before = Hlc{~u64{0}};
@@ -208,7 +202,9 @@ runtime::Task<Result<void>> NamespaceService::shrink_trash(ShardId shard, bool o
 
 runtime::Task<Result<bool>> NamespaceService::expire_trash(ShardId shard) {
   TrashPlace& looked_at = trash_looked_at_[shard];
-  DueTrash due = due_trash(state(shard), looked_at, hlc_of(service_.env().wall_now()), trash_);
+  const TrashPolicy policy{.keep = trash_.keep};
+  DueTrash due =
+      co_await read_warmed(service_, shard, due_trash, looked_at, hlc_of(service_.env().wall_now()), policy);
   looked_at = due.next;
   if (due.places.empty()) co_return false;
   co_await service_.propose_op(shard, ExpireTrash{std::move(due.places)});
@@ -232,6 +228,7 @@ runtime::Task<void> NamespaceService::resolve_prepared(ShardId shard, Term) {
   std::map<TxnId, runtime::Instant> seen;
   for (;;) {
     co_await runtime::sleep_until_round(service_.env().executor(), 500ms);
+    co_await service_.machine(shard)->warm_if_cold(reads_of_scan(key_of_table(Table::prepared)));
     const runtime::Instant now = service_.env().now();
     const Hlc late = hlc_before(hlc_of(service_.env().wall_now()), kPreparedAge / 1ms);
     std::map<TxnId, runtime::Instant> still;

@@ -6,6 +6,7 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/outbox.h"
 #include "meta/service/service.h"
+#include "meta/warming.h"
 #include "runtime/backoff.h"
 #include "runtime/rounds.h"
 
@@ -32,7 +33,7 @@ class Pump {
     scope_.spawn(acknowledge());
     for (;;) {
       shard_.outbox_dirty = shard_.outbox_urgent = false;
-      const std::vector<ShardId> destinations = waiting();
+      const std::vector<ShardId> destinations = co_await read_warmed(service_, shard_.id, waiting, sent_);
       for (const ShardId to : destinations)
         if (sending_.insert(to).second) scope_.spawn(send(to));
       if (!shard_.outbox_dirty)
@@ -48,38 +49,39 @@ class Pump {
  private:
   runtime::Executor& executor() { return service_.env().executor(); }
 
+  using Sent = std::map<ShardId, u64>;  // the last message to each shard
+
   // The shards for which there are unsent messages.
-  std::vector<ShardId> waiting() const {
+  static std::vector<ShardId> waiting(const ReadContext& state, const Sent& sent) {
     std::vector<ShardId> out;
     for_each_destination(
-        shard_.machine->reader(), [this](ShardId to) { return next_for(to); },
+        state, [&sent](ShardId to) { return next_for(sent, to); },
         [&out](ShardId to, std::string_view) { out.push_back(to); });
     return out;
   }
-  u64 next_for(ShardId to) const {
-    const auto sent = sent_.find(to);
-    return sent == sent_.end() ? 0 : sent->second + 1;
+  static u64 next_for(const Sent& sent, ShardId to) {
+    const auto last = sent.find(to);
+    return last == sent.end() ? 0 : last->second + 1;
   }
 
-  Deliver read(ShardId to) const {
-    Deliver batch{shard_.id, 0, {}};
+  static Deliver read(const ReadContext& state, ShardId to, u64 first) {
+    Deliver batch{state.shard(), 0, {}};
     std::size_t bytes = 0;
-    shard_.machine->reader().scan(
-        outbox_key(to), outbox_key(to, next_for(to)), [&](std::string_view key, std::string_view value) {
-          Result<CommandEntry> message = wire::decode<CommandEntry>(as_bytes(value));
-          CFS_CHECK(message.has_value());
-          if (batch.messages.empty()) batch.first = number_in(key, 3);
-          bytes += value.size();
-          batch.messages.push_back(std::move(*message));
-          return batch.messages.size() < kBatchMessages && bytes < kBatchBytes;
-        });
+    state.scan(outbox_key(to), outbox_key(to, first), [&](std::string_view key, std::string_view value) {
+      Result<CommandEntry> message = wire::decode<CommandEntry>(as_bytes(value));
+      CFS_CHECK(message.has_value());
+      if (batch.messages.empty()) batch.first = number_in(key, 3);
+      bytes += value.size();
+      batch.messages.push_back(std::move(*message));
+      return batch.messages.size() < kBatchMessages && bytes < kBatchBytes;
+    });
     return batch;
   }
 
   runtime::Task<void> send(ShardId to) {
     runtime::Backoff backoff(20ms, 2s);
     for (;;) {
-      const Deliver batch = read(to);
+      const Deliver batch = co_await read_warmed(service_, shard_.id, read, to, next_for(sent_, to));
       if (batch.messages.empty()) break;
       const Result<DeliverReply> got = co_await service_.call_op(to, batch).result();
       if (!got) {
@@ -112,7 +114,7 @@ class Pump {
 
   ShardService& service_;
   HostedShard& shard_;
-  std::map<ShardId, u64> sent_;
+  Sent sent_;
   std::map<ShardId, u64> unacknowledged_;
   std::set<ShardId> sending_;
   runtime::Condition delivered_;

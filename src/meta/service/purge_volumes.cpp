@@ -6,6 +6,7 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
 #include "meta/service/namespace_service.h"
+#include "meta/warming.h"
 #include "runtime/periodic.h"
 
 namespace claudefs::meta {
@@ -88,7 +89,7 @@ runtime::Task<void> NamespaceService::empty_volumes(ShardId shard, Term) {
 }
 
 runtime::Task<Result<void>> NamespaceService::purge_volumes(ShardId shard) {
-  for (const VolumeId volume : deleted_volumes(service_.machine(shard)->reader())) {
+  for (const VolumeId volume : co_await read_warmed(service_, shard, deleted_volumes)) {
     const bool empty = co_await purge_volume_once(shard, volume);
     if (!empty && !CFS_MUTANT(volume_delete_forgets_tree)) continue;
     CFS_PROBE(meta_volume_purged, "nothing of a deleted volume is left in a shard");
@@ -106,13 +107,17 @@ runtime::Task<Result<void>> NamespaceService::purge_volumes(ShardId shard) {
 // made in directories of the volume, which would be in this shard, or by transactions prepared earlier.
 runtime::Task<Result<bool>> NamespaceService::purge_volume_once(ShardId shard, VolumeId volume) {
   const ReadContext& state = service_.machine(shard)->reader();
-  bool empty = !is_promised_more(state, volume);
+  bool empty = !co_await read_warmed(service_, shard, is_promised_more, volume);
   if (CFS_MUTANT(volume_delete_forgets_tree)) co_return empty;
   for (const auto find : {inodes_of, removed_directories_of}) {
     std::string from;
     for (bool end = false; !end;) {
       PurgeVolume op;
       op.volume = volume;
+      const auto read = [find](const ReadContext& rows, std::string first, PurgeVolume found) {
+        return find(rows, first, found);
+      };
+      co_await service_.machine(shard)->warm_if_cold(reads_by(read, from, op));
       end = find(state, from, op);
       co_await service_.env().executor().sleep(kPause);
       if (op.inodes.empty() && op.removed_directories.empty()) continue;

@@ -9,6 +9,7 @@
 #include "meta/ops/ops.h"
 #include "meta/service/trash_eviction.h"
 #include "meta/tenants.h"
+#include "meta/warming.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
@@ -185,7 +186,7 @@ Task<Result<Buffer>> QuotaService::charge_trees(Asked<ChargeTrees> asked) {
 Task<void> QuotaService::go_on_charging(ShardId shard, Term) {
   for (;;) {
     co_await runtime::sleep_until_round(service_.env().executor(), 1s);
-    while (load_charging(service_.machine(shard)->reader()).waiting != 0) {
+    while ((co_await read_warmed(service_, shard, load_charging)).waiting != 0) {
       runtime::report_outcome("quota_charge", co_await service_.propose_op(shard, ChargeTrees()).result(),
                               shard);
       co_await service_.env().executor().sleep(5ms);  // gives other requests their turn
@@ -286,9 +287,10 @@ Task<Result<Buffer>> QuotaService::reserve_quota(Asked<ReserveQuota> asked) {
 }
 
 Task<void> QuotaService::watch_soft_limits(ShardId shard, Term) {
+  const auto all_limits = [](const ReadContext& state) { return *read_limits(state, ListLimits{}); };
   for (;;) {
     co_await runtime::sleep_until_round(service_.env().executor(), kQuotaWatchEvery);
-    const ListLimitsReply limits = *read_limits(service_.machine(shard)->reader(), ListLimits{});
+    const ListLimitsReply limits = co_await read_warmed(service_, shard, all_limits);
     for (const ListLimitsReply::Row& row : limits.rows)
       if (!row.limits.soft.is_nothing())
         runtime::report_outcome("soft_quota", co_await watch(shard, row).result(), shard);

@@ -7,6 +7,7 @@
 #include "meta/service/cache_counters.h"
 #include "meta/service/lease_keeper.h"
 #include "meta/shard_service.h"
+#include "runtime/detached_offload.h"
 #include "runtime/owner.h"
 #include "runtime/scope.h"
 
@@ -94,6 +95,8 @@ class Service final : public ShardService, public CacheCounterTable {
   runtime::Task<void> checkpoint_now_and_then();
 
   Parts parts_;
+  // Losing leadership destroys tasks, perhaps while their cold read hangs.
+  runtime::DetachedOffload workers_{parts_.env};
   u16 shard_count_;
   runtime::Owner owner_{parts_.env};
   std::map<ShardId, std::unique_ptr<HostedShard>> shards_;

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "base/check.h"
+#include "simulator/detail/block_cache.h"
 #include "store/kv_uncached.h"
 #include "store/memory_kv.h"
 
@@ -134,9 +135,15 @@ std::unique_ptr<store::Kv> make_checked_kv(std::unique_ptr<store::Kv> memory, u6
   const store::GapCacheOptions gaps{.max_gaps = 512, .min_tombstones = variant % 4};
   const store::RowCacheOptions rows{.max_bytes = 64_KiB, .max_dirty_bytes = variant % 3 * 8_KiB};
   constexpr std::array<u64, 5> kColdEvery{0, 0, 7, 61, 499};
-  auto disk = std::make_unique<ColdKv>(std::move(memory), kColdEvery.at(variant % kColdEvery.size()));
-  return std::make_unique<CheckedKv>(store::with_caches(std::move(disk), rows, gaps), bottom,
-                                     std::make_shared<store::MemoryKv>());
+  BlockCaches* const blocks = BlockCaches::current();
+  // The gap cache would hide the scans of empty tables from the count.
+  std::unique_ptr<store::Kv> cached =
+      blocks != nullptr
+          ? store::with_caches(blocks->wrap(std::move(memory)), {}, {.max_gaps = 4})
+          : store::with_caches(
+                std::make_unique<ColdKv>(std::move(memory), kColdEvery.at(variant % kColdEvery.size())), rows,
+                gaps);
+  return std::make_unique<CheckedKv>(std::move(cached), bottom, std::make_shared<store::MemoryKv>());
 }
 
 }  // namespace claudefs::simulator

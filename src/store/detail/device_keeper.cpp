@@ -11,6 +11,7 @@
 #include "runtime/scope.h"
 #include "store/detail/device_head.h"
 #include "store/detail/fixed.h"
+#include "store/strip_warming.h"
 
 namespace claudefs::store::detail {
 
@@ -341,6 +342,10 @@ Task<Result<void>> DeviceKeeper::write_pages_atomically(Pages pages) {
 }
 
 Task<Result<void>> DeviceKeeper::write_pages(Pages pages) {
+  std::vector<u32> starts;
+  starts.reserve(pages.size());
+  for (const u32 page : pages) starts.push_back(page * kUnitsPerPage);
+  co_await warm_strip_units(env_, index_.shared(), std::move(starts), kUnitsPerPage);
   if (has_atomic_writes()) {
     const Result<void> written = co_await write_pages_atomically(pages).result();
     if (written || written.error().code != Errc::unsupported) co_return written;

@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "store/detail/fixed.h"
+#include "store/strip_warming.h"
 #include "wire/codec.h"
 
 namespace claudefs::store {
@@ -36,6 +37,22 @@ ShardKey key_at_end(std::string_view row) {
 u64 bytes_on_disk(const Strip& strip) {
   const u32 length = strip.info.length;
   return strip.runs.empty() ? shard_file_bytes(length) : u64{units_of_shard(length)} * kUnitBytes;
+}
+
+// Errors other than a cold row are left to the reads that follow.
+using IndexReads = std::function<Result<void>(const Kv&, const DeviceId&)>;
+runtime::Task<void> warm_indexes(runtime::Env* env, std::vector<std::shared_ptr<SharedStrips>> disks,
+                                 IndexReads reads) {
+  for (const std::shared_ptr<SharedStrips>& disk : disks) {
+    disk->kv.set_cached_only(true);
+    const Result<void> cached = reads(disk->kv, disk->device);
+    disk->kv.set_cached_only(false);
+    if (cached || cached.error().code != kColdRead) continue;
+    const std::shared_ptr<const Kv> rows = disk->kv.snapshot();
+    if (rows == nullptr) continue;
+    std::function<void()> work = [reads, rows, device = disk->device] { (void)reads(*rows, device); };
+    co_await env->offload().run(std::move(work));
+  }
 }
 
 }  // namespace
@@ -164,6 +181,45 @@ void StripIndex::commit(KvBatch batch) {
 }
 
 }  // namespace detail
+
+runtime::Task<void> warm_strip_rows(runtime::Env& env, const ShardStore& store, std::vector<ShardKey> keys) {
+  return detail::warm_indexes(&env, store.shared(),
+                              [keys = std::move(keys)](const Kv& kv, const DeviceId& device) -> Result<void> {
+                                for (const ShardKey& key : keys)
+                                  if (const auto strip = detail::find_strip(kv, device, key); !strip)
+                                    return fail(strip.error());
+                                return {};
+                              });
+}
+
+runtime::Task<void> warm_strip_list(runtime::Env& env, const ShardStore& store, std::optional<ShardKey> after,
+                                    std::size_t count) {
+  using namespace detail;
+  return warm_indexes(&env, store.shared(), [after, count](const Kv& kv, const DeviceId& device) {
+    const std::string table = index_prefix(device) + kByKey;
+    const std::unique_ptr<KvIterator> row = kv.iterate();
+    row->seek(after ? table + ordered(*after) + '\0' : table, end_of_prefix(table));
+    for (std::size_t rows = 0; rows < count && row->valid(); ++rows) row->next();
+    return row->status();
+  });
+}
+
+runtime::Task<void> warm_strip_units(runtime::Env& env, std::shared_ptr<SharedStrips> disk,
+                                     std::vector<u32> starts, u32 count) {
+  using namespace detail;
+  return warm_indexes(
+      &env, {std::move(disk)},
+      [starts = std::move(starts), count](const Kv& kv, const DeviceId& device) -> Result<void> {
+        const std::string table = index_prefix(device) + kByUnit;
+        const std::unique_ptr<KvIterator> row = kv.iterate();
+        for (const u32 start : starts) {
+          row->seek(table + ordered(start), table + ordered(start + std::min(count, ~start)));
+          while (row->valid()) row->next();
+          TRY(row->status());
+        }
+        return {};
+      });
+}
 
 Result<void> drop_other_strip_indexes(Kv& kv, const std::vector<DeviceId>& devices) {
   using namespace detail;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "data/detail/background/segment_reads.h"
 #include "meta/level.h"
 #include "runtime/rounds.h"
 
@@ -20,12 +21,14 @@ constexpr runtime::Duration kIndexerPause = 20ms;
 
 Task<std::optional<SegmentQueues>> SegmentQueues::open(Background* background, ShardId shard) {
   SegmentQueues queues(background, shard);
+  co_await background->warm(shard, meta::reads_of_row(kIndexHeadKey));
   if (queues.state() == nullptr || background->stopping) co_return std::nullopt;
   queues.head_ = queues.state()->load<SegmentIndexHead>(kIndexHeadKey).value_or(SegmentIndexHead());
   if (queues.head_.is_complete()) co_return std::move(queues);
   queues.memory_ = std::make_unique<MemorySegmentIndex>();
   SegmentWalk walk(*background, shard);
   while (co_await walk.next()) {
+    co_await background->warm(shard, reads_of_records(walk.segments));
     for (const SegmentRecord& record : walk.segments) queues.memory_->add(*queues.state(), record);
     if (!walk.saw_all()) co_await background->env.executor().sleep(kFallbackPause);
   }
@@ -42,6 +45,8 @@ Task<bool> QueueWalk::next() {
   failed_ = state == nullptr || background.stopping;
   if (failed_) co_return false;
   const std::size_t page = std::clamp(rows_read_, kQueuePageMin, kQueuePageMax);
+  if (queues_.rows() == state)
+    co_await background.warm(state->shard(), meta::reads_of_scan(prefix_, page + 1, next_));
   std::vector<SegmentId> ids;
   queues_.rows()->scan(prefix_, std::exchange(next_, {}), [&](std::string_view key, std::string_view) {
     if (!end_.empty() && key >= end_) return false;
@@ -52,6 +57,7 @@ Task<bool> QueueWalk::next() {
     return next_.empty();
   });
   rows_read_ += ids.size();
+  if (!ids.empty()) co_await background.warm(state->shard(), reads_of_segments(ids));
   segments.clear();
   for (const SegmentId id : ids)
     if (auto record = state->load<SegmentRecord>(segment_key(id))) segments.push_back(std::move(*record));
@@ -69,6 +75,7 @@ bool SegmentIndexer::has_work(ShardId shard) const {
 Task<void> SegmentIndexer::run(ShardId shard) {
   runtime::Executor& executor = background_.env.executor();
   while (!background_.stopping) {
+    co_await background_.warm(shard, meta::reads_of_row(kIndexHeadKey));
     while (has_work(shard) && co_await background_.router.call(shard, IndexSegments()).result())
       co_await executor.sleep(kIndexerPause);
     co_await runtime::sleep_until_round(executor, kIndexerRound);

@@ -4,6 +4,7 @@
 #include "codec/piece_proof.h"
 #include "data/detail/segments/direct_writer.h"
 #include "data/detail/segments/segment_content.h"
+#include "store/strip_warming.h"
 
 namespace claudefs::data {
 
@@ -170,6 +171,7 @@ Handlers::Answer<ShardWrite> Handlers::shard_write(ShardWrite message, Request r
 Handlers::Answer<ShardWrite> Handlers::write_prepared(ShardWrite message, Request request,
                                                       store::PreparedStrip strip) {
   note_traffic(request);
+  co_await store::warm_strip_rows(env_, shards_, std::vector(1, message.key));
   co_await check_disk();
   co_await admit(request, message.writer);
   const SpaceLedger::InFlight in_flight(space_, request.payload.size());
@@ -204,6 +206,7 @@ Task<Result<Buffer>> read_shard_ranges(runtime::Env* env, ReadRange read, ShardR
 
 Handlers::Answer<ShardRead> Handlers::shard_read(ShardRead message, Request request) {
   note_traffic(request);
+  co_await store::warm_strip_rows(env_, shards_, std::vector(1, message.key));
   const ReadRange read = [this, message](u32 offset, u32 length) {
     return message.skip_checksums ? shards_.read_unverified(message.key, offset, length)
                                   : shards_.read(message.key, offset, length);
@@ -241,12 +244,14 @@ Task<Result<void>> Handlers::remove(store::ShardKey key) {
 }
 
 Handlers::Answer<ShardRemove> Handlers::shard_remove(ShardRemove message, Request) {
+  co_await store::warm_strip_rows(env_, shards_, message.keys);
   for (const store::ShardKey key : message.keys) co_await remove(key);
   co_return reply_of<ShardRemove>();
 }
 
 Handlers::Answer<ShardHolds> Handlers::shard_holds(ShardHolds message, Request) {
   if (message.keys.size() > kKeysMax) co_return fail(Errc::too_big, "too many keys in one call");
+  co_await store::warm_strip_rows(env_, shards_, message.keys);
   if (shards_.is_checking_index()) co_await shards_.index_status();
   ShardHoldsReply reply;
   if (message.probe)

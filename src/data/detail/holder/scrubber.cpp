@@ -7,6 +7,7 @@
 #include "base/probe.h"
 #include "runtime/pacer.h"
 #include "runtime/periodic.h"
+#include "store/strip_warming.h"
 
 namespace claudefs::data {
 
@@ -72,6 +73,7 @@ Task<void> Scrubber::pass() {
 Task<std::optional<store::ShardKey>> Scrubber::count_shards() {
   std::optional<store::ShardKey> chosen, after;
   for (u64 seen = 0; !background_.stopping;) {
+    co_await store::warm_strip_list(background_.env, shards_, after, kScrubPage);
     const std::vector<store::ShardInfo> page = shards_.list(after, kScrubPage);
     if (page.empty()) break;
     for (const store::ShardInfo& shard : page) status_.pass_total += shard.length;
@@ -88,6 +90,7 @@ Task<std::optional<store::ShardKey>> Scrubber::count_shards() {
 // Checks the shards after one key, up to and including another. Returns false if this pass must end.
 Task<bool> Scrubber::check_shards(std::optional<store::ShardKey> after, std::optional<store::ShardKey> last) {
   for (;;) {
+    co_await store::warm_strip_list(background_.env, shards_, after, kScrubPage);
     const std::vector<store::ShardInfo> page = shards_.list(after, kScrubPage);
     for (const store::ShardInfo& shard : page) {
       if (last && shard.key > *last) co_return true;
@@ -136,6 +139,7 @@ Task<void> Scrubber::check(store::OpenSegment held) {
 }
 
 Task<void> Scrubber::check(store::ShardInfo shard) {
+  co_await store::warm_strip_rows(background_.env, shards_, std::vector(1, shard.key));
   const Result<void> checked = co_await shards_.verify(shard.key).result();
   note_verified(shard.length);
   // The shard was removed meanwhile, or could not be read now.

@@ -2,6 +2,7 @@
 
 #include "base/log.h"
 #include "runtime/periodic.h"
+#include "store/strip_warming.h"
 
 namespace claudefs::data {
 
@@ -45,8 +46,10 @@ Task<void> Sweeper::sweep_shards() {
   while (shards_.is_checking_index() && !background_.stopping) co_await background_.env.executor().sleep(1s);
   Suspects suspects;
   std::vector<store::ShardKey> keys;
-  for (const auto& [key, since] : suspects_)
-    if (shards_.contains(key)) keys.push_back(key);
+  keys.reserve(suspects_.size());
+  for (const auto& [key, since] : suspects_) keys.push_back(key);
+  co_await store::warm_strip_rows(background_.env, shards_, keys);
+  std::erase_if(keys, [this](store::ShardKey key) { return !shards_.contains(key); });
   for (std::size_t at = 0; at < keys.size(); at += kBatch) {
     const std::span batch = std::span(keys).subspan(at, std::min(kBatch, keys.size() - at));
     co_await sweep_batch(std::vector(batch.begin(), batch.end()), suspects);
@@ -56,6 +59,7 @@ Task<void> Sweeper::sweep_shards() {
   if (checks_all) cursor_.reset();
   for (std::size_t batch = 0; (checks_all || batch < kBatchesPerAudit) && !background_.stopping; ++batch) {
     keys.clear();
+    co_await store::warm_strip_list(background_.env, shards_, cursor_, kBatch);
     for (const store::ShardInfo& held : shards_.list(cursor_, kBatch)) keys.push_back(held.key);
     cursor_ = keys.size() == kBatch ? std::optional(keys.back()) : std::nullopt;
     co_await sweep_batch(keys, suspects);
@@ -94,6 +98,7 @@ Task<void> Sweeper::sweep_batch(std::vector<store::ShardKey> keys, Suspects& sus
       suspects.emplace(key, since);
       continue;
     }
+    co_await store::warm_strip_rows(background_.env, shards_, std::vector(1, key));
     runtime::report_outcome("sweep", co_await shards_.remove(key).result());
     ++removed;
   }

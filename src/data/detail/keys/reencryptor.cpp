@@ -1,6 +1,7 @@
 #include "data/detail/keys/reencryptor.h"
 
 #include "base/probe.h"
+#include "data/detail/background/segment_reads.h"
 #include "data/detail/tier/cold_store.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
@@ -39,6 +40,7 @@ GetReencryption::Reply Reencryptor::status(ShardId shard) {
 Task<void> Reencryptor::run(ShardId shard) {
   while (!background_.stopping) {
     co_await runtime::sleep_until_round(background_.env.executor(), 4s);
+    co_await background_.warm(shard, meta::reads_of_row(kReencryptionKey));
     const Reencryption row = request(shard);
     if (row.done >= row.wanted) continue;
     if (!co_await count(shard, row.cutoff)) continue;
@@ -72,6 +74,7 @@ Task<Result<void>> Reencryptor::rewrite(ShardId shard, Hlc cutoff) {
   Result<void> outcome;
   SegmentWalk walk(background_, shard);
   while (co_await walk.next()) {
+    co_await background_.warm(shard, reads_of_records(walk.segments));
     std::erase_if(walk.segments, [&](const SegmentRecord& record) {
       return record.granted > cutoff || record.live_bytes <= 0 || !settled(record, background_.wall()) ||
              background_.cold.awaits_upload(background_, record);

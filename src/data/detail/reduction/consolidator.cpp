@@ -10,6 +10,7 @@
 #include "meta/inline_content.h"
 #include "meta/redundancy.h"
 #include "meta/tier_policy.h"
+#include "meta/warming.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
@@ -37,6 +38,7 @@ Task<void> Consolidator::run(ShardId shard) {
     if (co_await repack_round(shard, repacking)) pause = std::min(pause, (env.now() - repack_began) / 2);
     // Look into the state and do not ask the leader, though it is here: that would keep the shard's Raft
     // group awake.
+    co_await background_.warm(shard, meta::reads_by(meta::has_inline_content));
     const meta::ReadContext* state = background_.state(shard);
     if (state == nullptr || !meta::has_inline_content(*state)) {
       caught_up = env.now();

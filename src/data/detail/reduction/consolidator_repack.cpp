@@ -3,6 +3,7 @@
 #include "data/detail/reduction/consolidator.h"
 #include "data/detail/reduction/repack_plan.h"
 #include "meta/hlc.h"
+#include "meta/warming.h"
 
 namespace claudefs::data {
 
@@ -10,11 +11,16 @@ using runtime::Task;
 
 constexpr std::size_t kRepackExtentsAtOnce = 4096;
 
+static void read_next_regions(const meta::ReadContext& state, meta::RegionCursor cursor, Hlc idle_before) {
+  (void)meta::next_regions(state, cursor, idle_before);
+}
+
 // `repacking` belongs to the awaiting run().
 Task<bool> Consolidator::repack_round(ShardId shard, Repacking& repacking) {
   background_.forget_past(repacking.skips);
   if (const meta::ReadContext* state = background_.state(shard); state != nullptr && repacking.due.empty()) {
     const Hlc idle_before = meta::hlc_before(background_.wall(), kConsolidateIdleMilliseconds);
+    co_await background_.warm(shard, meta::reads_by(read_next_regions, repacking.cursor, idle_before));
     std::ranges::copy(meta::next_regions(*state, repacking.cursor, idle_before),
                       std::back_inserter(repacking.due));
   }
@@ -39,6 +45,7 @@ Task<bool> Consolidator::repack_round(ShardId shard, Repacking& repacking) {
       continue;
     }
     co_await background_.env.executor().yield();
+    co_await background_.warm(shard, meta::reads_by(meta::plan_region, region, background_.wall()));
     const meta::ReadContext* state = background_.state(shard);
     if (state == nullptr || background_.stopping) co_return false;
     std::optional<meta::RegionWork> work = meta::plan_region(*state, region, background_.wall());

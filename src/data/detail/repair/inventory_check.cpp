@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "data/detail/background/queues.h"
+#include "data/detail/background/segment_reads.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/index/wanted.h"
 #include "data/messages.h"
@@ -37,6 +38,26 @@ Task<HolderAnswer> ask_holder(Nodes* nodes, NodeId node, ShardHolds message) {
   HolderAnswer answer{node, std::nullopt};
   if (reply && reply->message.held.size() == count) answer.held = std::move(reply->message.held);
   co_return answer;
+}
+
+// Of InventoryCheck::review_losses().
+meta::ShardMachine::Reads reads_of_losses(const Losses& losses, SegmentId after) {
+  std::vector<SegmentId> page;
+  for (auto at = losses.all().upper_bound(after); at != losses.all().end() && page.size() < kSegmentsPerRound;
+       ++at)
+    page.push_back(at->first);
+  return reads_of_segments(std::move(page));
+}
+
+struct AuditedPage {
+  std::vector<SegmentRecord> records;
+  bool is_index_wrong = false;
+};
+AuditedPage audit_page(const meta::ReadContext& state, SegmentId after) {
+  AuditedPage page{load_segments(state, after, kSegmentsPerRound)};
+  page.is_index_wrong = std::ranges::any_of(
+      page.records, [&state](const SegmentRecord& record) { return index_misses(state, record); });
+  return page;
 }
 }  // namespace
 
@@ -73,8 +94,11 @@ std::optional<SegmentRecord> InventoryCheck::load(SegmentId segment) const {
 }
 
 Task<void> InventoryCheck::round() {
+  co_await background_.warm(shard_, reads_of_losses(losses_, reviewed_));
   review_losses();
   co_await check_pending();
+  if (!doubts_.empty() || !nodes_due(background_.watch.incarnations()).empty())
+    co_await background_.warm(shard_, meta::reads_by(read_open_segments, SIZE_MAX));
   const Starts starts = background_.watch.incarnations();
   const std::set<NodeId> due = nodes_due(starts);
   if (due.empty() && doubts_.empty()) co_return;
@@ -160,6 +184,9 @@ void InventoryCheck::review_losses() {
 }
 
 Task<void> InventoryCheck::check_pending() {
+  const auto count = static_cast<std::ptrdiff_t>(std::min(pending_.size(), kSegmentsPerRound));
+  std::vector<SegmentId> first(pending_.begin(), std::next(pending_.begin(), count));
+  co_await background_.warm(shard_, reads_of_segments(std::move(first)));
   std::vector<SegmentRecord> records;
   std::erase_if(pending_, [&](SegmentId segment) {
     if (records.size() == kSegmentsPerRound) return false;
@@ -179,6 +206,7 @@ Task<std::set<NodeId>> InventoryCheck::check_table(std::set<NodeId> nodes) {
     for (const NodeId node : co_await ask_holders(std::move(walk.segments), nodes)) nodes.erase(node);
     while (losses_.all().size() >= kLossesMax + retry_.size() && !background_.stopping) {
       co_await runtime::sleep_until_round(background_.env.executor(), kInventoryRound);
+      co_await background_.warm(shard_, reads_of_losses(losses_, reviewed_));
       review_losses();
       co_await check_pending();
     }
@@ -189,12 +217,17 @@ Task<std::set<NodeId>> InventoryCheck::check_table(std::set<NodeId> nodes) {
 
 // One page at a time, so that an idle cluster reads the same number of rows at any size.
 Task<void> InventoryCheck::audit() {
+  // A worker's snapshot serves as well as the current state, so the page is read only once.
+  const auto page = std::make_shared<std::optional<AuditedPage>>();
+  meta::ShardMachine::Reads reads = [page, after = audited_](const meta::ReadContext& rows) {
+    *page = audit_page(rows, after);
+  };
+  co_await background_.warm(shard_, std::move(reads));
   const meta::ReadContext* state = background_.state(shard_);
   if (state == nullptr) co_return;
-  std::vector<SegmentRecord> records = load_segments(*state, audited_, kSegmentsPerRound);
+  auto [records, is_index_wrong] = *page ? std::move(**page) : audit_page(*state, audited_);
   audited_ = records.size() < kSegmentsPerRound ? SegmentId{} : records.back().id;
-  if (std::ranges::any_of(records,
-                          [state](const SegmentRecord& record) { return index_misses(*state, record); })) {
+  if (is_index_wrong) {
     log::error("data", "the segment index is wrong, and is built again", {log::kv("shard", shard_)});
     const IndexSegments discard{.discard = true};
     runtime::report_outcome("segment_index", co_await background_.router.call(shard_, discard).result(),
@@ -236,6 +269,10 @@ Task<std::set<NodeId>> InventoryCheck::ask_holders(std::vector<SegmentRecord> re
       ((*answer.held)[n] != 0 ? held : absent)[r] |= ShardMask{1} << i;
     }
   }
+  std::vector<SegmentId> lossy;
+  for (std::size_t r = 0; r < records.size(); ++r)
+    if (absent[r] != 0 || losses_.all().contains(records[r].id)) lossy.push_back(records[r].id);
+  co_await background_.warm(shard_, reads_of_segments(std::move(lossy)));
   for (std::size_t r = 0; r < records.size(); ++r) {
     const SegmentRecord& record = records[r];
     const ShardMask lies = losses_.lies(record);

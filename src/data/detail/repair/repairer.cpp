@@ -4,6 +4,7 @@
 #include <bit>
 
 #include "base/mutant.h"
+#include "data/detail/background/segment_reads.h"
 #include "data/detail/index/placement.h"
 #include "data/detail/index/wanted.h"
 #include "data/detail/repair/inventory_check.h"
@@ -193,12 +194,15 @@ Task<bool> Repairer::round(LedShard& led) {
   const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, led.shard);
   if (!queues || queues->rows() == nullptr) co_return false;
   const auto version = queues->head().is_complete() ? std::optional(queues->head().version) : std::nullopt;
-  if (!version || version != led.surveyed_version) led.survey = Survey{load_groups(*queues->rows())};
+  if (!version || version != led.surveyed_version) {
+    co_await background_.warm(led.shard, meta::reads_of_scan(kGroupPrefix));
+    led.survey = Survey{load_groups(*queues->rows())};
+  }
   led.surveyed_version = version;
 
   const Policy policy(background_);
   std::vector<Job> jobs = co_await group_jobs(led, policy, *queues);
-  add_lossy_jobs(led, policy, jobs);
+  co_await add_lossy_jobs(led, policy, jobs);
   const bool has_more = jobs.size() >= kSegmentsPerRound;
   const runtime::Instant began = background_.env.now();
   const bool repaired = co_await work_off(led, std::move(jobs));
@@ -233,9 +237,10 @@ Task<std::vector<Repairer::Job>> Repairer::group_jobs(LedShard& led, const Polic
   co_return jobs;
 }
 
-void Repairer::add_lossy_jobs(LedShard& led, const Policy& policy, std::vector<Job>& jobs) const {
+// The parameters belong to the awaiting round().
+Task<void> Repairer::add_lossy_jobs(LedShard& led, const Policy& policy, std::vector<Job>& jobs) const {
   const meta::ReadContext* state = background_.state(led.shard);
-  if (state == nullptr) return;
+  if (state == nullptr) co_return;
   std::vector<std::pair<int, SegmentId>> lossy;
   for (const auto& [segment, loss] : led.losses.all()) {
     if (led.retry.contains(segment) || !policy.widest(loss.wanted)) continue;
@@ -244,7 +249,11 @@ void Repairer::add_lossy_jobs(LedShard& led, const Policy& policy, std::vector<J
   }
   std::ranges::sort(lossy);
   lossy.resize(std::min(lossy.size(), kSegmentsPerRound));
-  for (const auto& [spare, segment] : lossy) {
+  std::vector<SegmentId> segments;
+  segments.reserve(lossy.size());
+  for (const auto& [spare, segment] : lossy) segments.push_back(segment);
+  co_await background_.warm(led.shard, reads_of_segments(segments));
+  for (const SegmentId segment : segments) {
     const auto record = state->load<SegmentRecord>(segment_key(segment));
     if (record && led.losses.lost(*record) != 0) add_job(led, policy, *record, jobs);
   }

@@ -37,7 +37,7 @@ class Repairer {
     ShardMask lies = 0;  // part of `missing`
   };
   runtime::Task<bool> round(LedShard& led);
-  void add_lossy_jobs(LedShard& led, const Policy& policy, std::vector<Job>& jobs) const;
+  runtime::Task<void> add_lossy_jobs(LedShard& led, const Policy& policy, std::vector<Job>& jobs) const;
   runtime::Task<std::vector<Job>> group_jobs(LedShard& led, const Policy& policy,
                                              const SegmentQueues& queues);
   void add_job(const LedShard& led, const Policy& policy, const SegmentRecord& record,

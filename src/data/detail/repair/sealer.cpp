@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "base/probe.h"
+#include "data/detail/background/segment_reads.h"
 #include "data/detail/index/placement.h"
 #include "data/detail/index/wanted.h"
 #include "data/messages.h"
@@ -28,6 +29,7 @@ Task<void> Sealer::run(ShardId shard) {
   std::optional<u64> returns_seen;
   while (!background_.stopping) {
     co_await runtime::sleep_until_round(background_.env.executor(), kSealRound);
+    co_await background_.warm(shard, meta::reads_by(read_open_segments, kSealScanMax + retry.size()));
     // A node that has started anew may have lost its journal. A new leader does not know who did.
     const bool at_once =
         std::exchange(returns_seen, background_.watch.returns()) != background_.watch.returns();
@@ -75,6 +77,7 @@ std::vector<SegmentRecord> Sealer::due(ShardId shard, const Times& retry, Times&
 // Returns true if there is nothing left to do for the segment.
 Task<bool> Sealer::seal(SegmentRecord record) {
   const auto permit = co_await permits_.acquire(background_.env.executor());
+  co_await background_.warm(shard_of(record.id), meta::reads_by(read_segment_rows, record.id));
   Nodes& nodes = background_.nodes;
   std::size_t empty = 0, damaged = 0;
   std::vector<NodeId> journals = record.journals;

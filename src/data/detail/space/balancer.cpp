@@ -8,6 +8,7 @@
 #include "data/detail/background/queues.h"
 #include "data/detail/index/placement.h"
 #include "data/detail/index/promises.h"
+#include "meta/warming.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -77,6 +78,7 @@ Task<std::vector<Balancer::Move>> Balancer::choose(ShardId shard) {
   LedShard& led = led_.at(shard);
   led.waiting_bytes = 0;
   if (part.give.empty()) co_return out;
+  co_await background_.warm(shard, meta::reads_of_scan(kGroupPrefix));
   const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
   if (!queues || queues->rows() == nullptr) co_return out;
   PlacementGroups groups = load_groups(*queues->rows());

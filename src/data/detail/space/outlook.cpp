@@ -2,7 +2,9 @@
 
 #include <set>
 
+#include "data/detail/background/segment_reads.h"
 #include "data/detail/index/promises.h"
+#include "data/detail/index/segment_index.h"
 #include "data/detail/tier/cold_store.h"
 #include "meta/deleted_content.h"
 #include "meta/partial_chunks.h"
@@ -12,6 +14,7 @@ namespace {
 
 constexpr u64 kOutlookEnough = 256_MiB;  // more than any write needs
 constexpr std::size_t kOutlookRows = 2048;
+constexpr std::size_t kOutlookQueued = 256;  // as many as Compactor::due_bytes() counts
 constexpr std::size_t kOutlookRegions = 16;
 constexpr runtime::Duration kPinAwaitedFor = std::chrono::seconds(30);
 
@@ -77,6 +80,16 @@ u64 empty_segment_bytes(const meta::ReadContext& state, const Background& backgr
   return bytes;
 }
 
+void read_outlook_rows(const meta::ReadContext& state, bool with_garbage, Hlc now) {
+  SpaceOutlook::Reply unused;
+  count_messages(state, unused);
+  if (!with_garbage) return;
+  (void)repackable_bytes(state, now);
+  (void)unreferenced_bytes(state, now);
+  read_queue_rows(state, kDeadSegmentPrefix, kOutlookRows);
+  read_queue_rows(state, queue_prefix(SegmentQueue::compact_flash), kOutlookQueued);
+}
+
 }  // namespace
 
 // The stages are read in the order in which garbage passes them, so that it is seen at least once.
@@ -86,6 +99,8 @@ runtime::Task<Result<SpaceOutlook::Reply>> find_space_outlook(meta::ShardService
   SpaceOutlook::Reply reply;
   if (request.with_garbage)
     reply.garbage_bytes = (co_await service->call_op(shard, meta::CountDeletedBytes(kOutlookEnough))).bytes;
+  co_await background->warm(shard,
+                            meta::reads_by(read_outlook_rows, request.with_garbage, background->wall()));
   const meta::ReadContext* state = background->state(shard);
   if (state == nullptr) co_return fail(Errc::not_leader, "the shard has left this node");
   count_messages(*state, reply);

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "cluster/ask_shards.h"
+#include "data/detail/background/segment_reads.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/tier/cold_store.h"
 #include "meta/operations.h"
@@ -70,6 +71,7 @@ Task<void> Reclaimer::run(ShardId shard) {
   runtime::Instant next{};
   while (!background_.stopping) {
     co_await runtime::sleep_until_round(background_.env.executor(), kReclaimRound);
+    co_await background_.warm(shard, meta::reads_of_scan(kZeroPrefix, 1));
     if (background_.env.now() >= next && has_old_chunks(shard) && !co_await reclaim_chunks(shard))
       next = background_.env.now() + kWhilePinned;
     co_await remove_segments(shard, rate);
@@ -111,6 +113,18 @@ Task<bool> Reclaimer::reclaim_chunks(ShardId shard) {
   co_return true;
 }
 
+// The reads of removable_of().
+static void read_dead_segments(const meta::ReadContext& state, Hlc safe, Hlc now) {
+  std::size_t found = 0;
+  state.scan(kDeadSegmentPrefix, kDeadSegmentPrefix, [&](std::string_view key, std::string_view) {
+    const auto id = parse_segment_key(key);
+    const auto record = id ? state.load<SegmentRecord>(segment_key(*id)) : std::nullopt;
+    if (!record || !removable(state, *record, safe, now)) return true;
+    read_segment_rows(state, record->id);
+    return ++found < kReclaimedAStep;
+  });
+}
+
 // The segments that may go if everything up to `safe` has been delivered. The caller first tries the present
 // time, which is the best possible answer of the shards, and asks them only if that would free something.
 std::vector<SegmentId> Reclaimer::removable_of(ShardId shard, Hlc safe) const {
@@ -131,9 +145,12 @@ std::vector<SegmentId> Reclaimer::removable_of(ShardId shard, Hlc safe) const {
 // `rate` is in rates_, whose entries stay.
 Task<void> Reclaimer::remove_segments(ShardId shard, RateMeter& rate) {
   for (;;) {
+    co_await background_.warm(shard,
+                              meta::reads_by(read_dead_segments, background_.wall(), background_.wall()));
     if (removable_of(shard, background_.wall()).empty()) co_return;
     const std::optional<Hlc> safe = co_await fetch({.of_two_messages = true});
     if (!safe) co_return;
+    co_await background_.warm(shard, meta::reads_by(read_dead_segments, *safe, background_.wall()));
     RemoveSegments op;
     op.safe = *safe;
     op.segments = removable_of(shard, *safe);

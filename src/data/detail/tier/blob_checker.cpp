@@ -5,6 +5,7 @@
 
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "data/detail/background/segment_reads.h"
 #include "meta/level.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
@@ -16,6 +17,7 @@ using runtime::Task;
 
 constexpr runtime::Duration kCheckLook = 2s;
 constexpr runtime::Duration kCheckRetry = 20s;
+constexpr std::size_t kSampleRows = 64;      // a sample passes only empty objects
 constexpr u64 kSamplesPerBackup = 16;        // objects, over all shards
 constexpr u64 kRoundsForAll = u64{14} * 24;  // as often as flash is scrubbed
 
@@ -26,6 +28,7 @@ Task<void> BlobChecker::run(ShardId shard) {
   };
   u64 done = round_now();
   Progress& progress = progress_[shard] = Progress();
+  co_await background_.warm(shard, meta::reads_of_scan(kLostBlobPrefix));
   load_lost(shard);
   while (!background_.stopping) {
     co_await runtime::sleep_until_round(background_.env.executor(), kCheckLook);
@@ -87,6 +90,7 @@ Task<void> BlobChecker::sample(ShardId shard) {
   Progress& progress = progress_[shard];
   progress.samples = false;
   const std::string from = blob_key(BlobId{std::exchange(progress.sampled, {}).value + 1});
+  co_await background_.warm(shard, meta::reads_of_scan(kBlobPrefix, kSampleRows, from));
   background_.state(shard)->scan(kBlobPrefix, from, [&progress](std::string_view, std::string_view value) {
     const Result<BlobRecord> blob = wire::decode<BlobRecord>(as_bytes(value));
     if (blob && blob->segments != 0) progress.sampled = blob->id;
@@ -114,11 +118,11 @@ Task<Result<void>> BlobChecker::mark_lost(ShardId shard, BlobId blob, bool lost)
 }
 
 // The first object from `from` on whose turn it is in this round.
-static std::optional<BlobId> next_in_turn(const SegmentQueues& queues, BlobId from, u64 round) {
-  for (std::optional<BlobId> blob = next_live_blob(queues, from); blob;) {
+static std::optional<BlobId> next_in_turn(const meta::ReadContext& index, BlobId from, u64 round) {
+  for (std::optional<BlobId> blob = next_live_blob(index, from); blob;) {
     const u64 ahead = (round % kRoundsForAll + kRoundsForAll - blob->value % kRoundsForAll) % kRoundsForAll;
     if (ahead == 0) return blob;
-    blob = next_live_blob(queues, BlobId{blob->value + ahead});
+    blob = next_live_blob(index, BlobId{blob->value + ahead});
   }
   return std::nullopt;
 }
@@ -132,17 +136,21 @@ Task<Result<void>> BlobChecker::check(ShardId shard, std::optional<u64> round) {
   bool is_first = true, asks_all = false;
   bool retries_lost = true;  // the operator may have put them back
   for (BlobId from{}; !background_.stopping;) {
+    co_await background_.warm(shard, meta::reads_by(next_live_blob, from));
+    if (round) co_await background_.warm(shard, meta::reads_by(next_in_turn, from, *round));
     if (!queues || queues->state() == nullptr) co_return fail(Errc::unavailable, "the shard has moved away");
     std::set<BlobId> due;
     if (const auto at = suspects.lower_bound(from); at != suspects.end()) due.insert(*at);
     if (const auto at = progress.lost.lower_bound(from); retries_lost && at != progress.lost.end())
       due.insert(*at);
-    if (const auto turn = round ? next_in_turn(*queues, from, *round) : std::nullopt) due.insert(*turn);
+    if (const auto turn = round ? next_in_turn(*queues->rows(), from, *round) : std::nullopt)
+      due.insert(*turn);
     const auto on_flash = next_partition(*queues->rows(), SegmentQueue::object_flash, from.value);
     if (on_flash && (is_first || asks_all)) due.insert(BlobId{*on_flash});
     if (due.empty()) break;
     const BlobId blob = *due.begin();
     from = BlobId{blob.value + 1};
+    co_await background_.warm(shard, meta::reads_by(read_blob_rows, blob));
     std::vector<StoredSegment> inside = find_blob_contents(*queues, blob);
     if (inside.empty()) continue;
     const bool replaceable = std::ranges::all_of(

@@ -28,11 +28,10 @@ std::vector<StoredSegment> find_blob_contents(const SegmentQueues& queues, BlobI
   return out;
 }
 
-std::optional<BlobId> next_live_blob(const SegmentQueues& queues, BlobId from) {
+std::optional<BlobId> next_live_blob(const meta::ReadContext& index, BlobId from) {
   constexpr u64 kNone = ~u64{0};
-  const u64 next =
-      std::min(next_partition(*queues.rows(), SegmentQueue::object_flash, from.value).value_or(kNone),
-               next_partition(*queues.rows(), SegmentQueue::object_evicted, from.value).value_or(kNone));
+  const u64 next = std::min(next_partition(index, SegmentQueue::object_flash, from.value).value_or(kNone),
+                            next_partition(index, SegmentQueue::object_evicted, from.value).value_or(kNone));
   return next == kNone ? std::nullopt : std::optional(BlobId{next});
 }
 

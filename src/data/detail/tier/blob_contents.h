@@ -13,10 +13,10 @@ struct StoredSegment {
   StoredPlace place;
 };
 
-// These two require that the shard is on this node. The segments of an object in which something lives:
+// The segments of an object in which something lives. The shard must be on this node.
 std::vector<StoredSegment> find_blob_contents(const SegmentQueues& queues, BlobId blob);
 // The first object from `from` on in which something lives.
-std::optional<BlobId> next_live_blob(const SegmentQueues& queues, BlobId from);
+std::optional<BlobId> next_live_blob(const meta::ReadContext& index, BlobId from);
 
 // Reads the head of the object, and compares it with `inside`. Errors: corrupt, if the object is not there or
 // has something else; those of the store.

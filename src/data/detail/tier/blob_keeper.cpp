@@ -4,6 +4,7 @@
 #include "data/detail/index/promises.h"
 #include "data/detail/tier/blob_format.h"
 #include "meta/restore.h"
+#include "meta/warming.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
@@ -25,6 +26,7 @@ Task<void> BlobKeeper::run(ShardId shard) {
 }
 
 Task<Result<void>> BlobKeeper::tidy(ShardId shard) {
+  co_await background_.warm(shard, meta::reads_by(empty_blobs));
   const std::shared_ptr<objects::ObjectStore> objects = store_.of(background_, shard);
   const meta::ReadContext* state = background_.state(shard);
   if (objects == nullptr || state == nullptr) co_return Result<void>();

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "data/detail/background/segment_reads.h"
 #include "data/detail/tier/blob_contents.h"
 #include "data/detail/tier/blob_format.h"
 #include "data/restore.h"
@@ -49,6 +50,7 @@ static BlobUse use_of(const BlobRecord& blob, const std::vector<StoredSegment>& 
 }
 
 Task<void> BlobRewriter::run(ShardId shard) {
+  co_await background_.warm(shard, meta::reads_by(meta::count_of, kObjectCounter));
   // An arbitrary start, so that frequent changes of the leader starve no part of a large table.
   const u64 objects =
       background_.state(shard) ? meta::count_of(*background_.state(shard), kObjectCounter) : 0;
@@ -64,24 +66,30 @@ Task<void> BlobRewriter::run(ShardId shard) {
 }
 
 // The next objects from the cursor on. They wrap around, so a small table is seen whole in each round.
-static std::set<BlobId> next_objects(const SegmentQueues& queues, BlobId& cursor) {
+static std::set<BlobId> next_objects(const meta::ReadContext& index, BlobId& cursor) {
   std::set<BlobId> out;
   while (out.size() < kObjectsPerRound) {
-    std::optional<BlobId> next = next_live_blob(queues, cursor);
-    if (!next) next = next_live_blob(queues, BlobId{});
+    std::optional<BlobId> next = next_live_blob(index, cursor);
+    if (!next) next = next_live_blob(index, BlobId{});
     if (!next || !out.insert(*next).second) break;
     cursor = BlobId{next->value + 1};
   }
   return out;
 }
 
+static void read_next_objects(const meta::ReadContext& state, BlobId cursor) {
+  (void)next_objects(state, cursor);
+}
+
 Task<Result<void>> BlobRewriter::rewrite(ShardId shard, BlobId* cursor) {
+  co_await background_.warm(shard, meta::reads_by(read_next_objects, *cursor));
   const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
   if (!queues || queues->state() == nullptr) co_return Result<void>();
   std::optional<meta::Tier> tier;
   std::vector<Uploader::Batch> batches(1);
-  for (const BlobId id : next_objects(*queues, *cursor)) {
+  for (const BlobId id : next_objects(*queues->rows(), *cursor)) {
     co_await background_.env.executor().sleep(1ms);
+    co_await background_.warm(shard, meta::reads_by(read_blob_rows, id));
     if (queues->state() == nullptr || background_.stopping) break;
     std::vector<StoredSegment> inside = find_blob_contents(*queues, id);
     const auto blob = inside.empty() ? std::nullopt : queues->state()->load<BlobRecord>(blob_key(id));

@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "data/detail/background/segment_reads.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/tier/flash_rules.h"
 #include "runtime/rounds.h"
@@ -41,12 +42,15 @@ Task<void> Evictor::run(ShardId shard) {
   while (!background_.stopping) {
     co_await runtime::sleep_until_round(background_.env.executor(), kEvictRound);
     if (store_.of(background_, shard) == nullptr) continue;
+    if (background_.env.now() >= next_look)
+      co_await background_.warm(shard, meta::reads_by(meta::any_volume_tiers));
     const double part = part_to_free();
     evicting = part > 0 && (evicting || store_.is_room_short(background_));
     // Volumes may ask that unused content leaves flash though there is room.
     const bool looks =
         background_.env.now() >= next_look && meta::any_volume_tiers(*background_.state(shard));
     if (!evicting && !looks) continue;
+    co_await background_.warm(shard, read_volume_rows);
     const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
     if (!queues || queues->rows() == nullptr) continue;
     Victims unused;
@@ -117,6 +121,7 @@ Task<void> Evictor::update_order(ShardId shard, u64 bytes) {
   if (background_.env.now() < own.order_expires &&
       (own.order.front(own.reads.frequencies) || !own.may_have_more))
     co_return;
+  co_await background_.warm(shard, read_volume_rows);
   const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
   if (!queues || queues->rows() == nullptr) co_return;
   Sweep sweep{bytes};

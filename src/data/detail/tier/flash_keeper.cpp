@@ -6,6 +6,7 @@
 #include "data/residence.h"
 #include "meta/pin.h"
 #include "meta/tier_policy.h"
+#include "meta/warming.h"
 #include "runtime/periodic.h"
 
 namespace claudefs::data {
@@ -45,9 +46,11 @@ Task<void> FlashKeeper::keep_pinned(ShardId shard, Files& files) {
   Files seen;
   std::vector<meta::PinnedFile> page;
   do {
+    const InodeId after = page.empty() ? InodeId{} : page.back().inode;
+    co_await background_.warm(shard, meta::reads_by(meta::list_pinned, after, kFilesAtOnce));
     const meta::ReadContext* state = background_.state(shard);
     if (state == nullptr || background_.stopping) co_return;
-    page = meta::list_pinned(*state, page.empty() ? InodeId{} : page.back().inode, kFilesAtOnce);
+    page = meta::list_pinned(*state, after, kFilesAtOnce);
     for (const meta::PinnedFile& file : page) {
       const auto before = files.find(file.inode);
       if (before != files.end() && before->second.changed == file.changed &&
@@ -72,8 +75,11 @@ Task<void> FlashKeeper::keep_pinned(ShardId shard, Files& files) {
 Task<void> FlashKeeper::keep_used(ShardId shard) {
   meta::UsedFiles page;
   do {
+    co_await background_.warm(shard, meta::reads_by(meta::any_volume_tiers));
     const meta::ReadContext* state = background_.state(shard);
     if (state == nullptr || background_.stopping || !meta::any_volume_tiers(*state)) co_return;
+    co_await background_.warm(
+        shard, meta::reads_by(meta::list_used_files, page.last, kFilesAtOnce, background_.wall()));
     page = meta::list_used_files(*state, page.last, kFilesAtOnce, background_.wall());
     for (const meta::UsedFiles::File& file : page.files)
       runtime::report_outcome("tier_keep", co_await keep(shard, file.inode, file.until, false).result(),
@@ -86,6 +92,7 @@ Task<Result<void>> FlashKeeper::keep(ShardId shard, InodeId file, Hlc until, boo
   meta::FileChunks chunks;
   bool any_away = false;
   do {
+    co_await background_.warm(shard, meta::reads_by(meta::chunks_of_file, file, chunks.next, kChunksAtOnce));
     const meta::ReadContext* state = background_.state(shard);
     if (state == nullptr) co_return Result<void>();
     chunks = meta::chunks_of_file(*state, file, chunks.next, kChunksAtOnce);

@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "data/detail/background/segment_reads.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/segments/segment_content.h"
 #include "data/detail/tier/blob_contents.h"
@@ -80,6 +81,7 @@ Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard, runtime::Inst
   figures.began = background_.wall();
   figures.scanned = background_.env.now();
   background_.forget_past(unreadable_);
+  co_await background_.warm(shard, read_volume_rows);
   const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
   if (!queues || queues->rows() == nullptr) co_return std::vector<Batch>();
   figures.stored = queues->head().totals.stored_bytes;

@@ -4,6 +4,7 @@
 
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "data/detail/background/segment_reads.h"
 #include "data/detail/index/placement.h"
 #include "data/detail/index/wanted.h"
 #include "runtime/rounds.h"
@@ -78,6 +79,7 @@ std::optional<Warmer::Promotion> Warmer::plan(ShardId shard, SegmentId segment) 
 }
 
 Task<bool> Warmer::promote(ShardId shard, SegmentId segment, bool wanted) {
+  co_await background_.warm(shard, meta::reads_by(read_segment_rows, segment));
   const std::optional<Promotion> planned = plan(shard, segment);
   if (!planned) co_return false;
   while (must_wait_for_figures(wanted)) {

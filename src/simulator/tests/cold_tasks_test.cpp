@@ -1,0 +1,66 @@
+// Goal: background tasks leave their cold reads to workers: docs/decisions/0002-kv-on-the-reactor.md.
+#include "runtime/detached_offload.h"
+#include "simulator/detail/block_cache.h"
+#include "simulator/tests/file_rig.h"
+
+namespace claudefs::simulator {
+namespace cold_tasks_test {
+
+using namespace std::chrono_literals;
+
+// Evicts all but what was used just now, so that a read still finds what a worker has loaded for it.
+void run_with_evictions(FileRig& rig, BlockCaches& caches, int rounds) {
+  for (int round = 0; round < rounds; ++round) {
+    ++caches.period;
+    rig.world.run_for(100ms);
+    ++caches.period;
+    rig.world.run_for(2900ms);
+  }
+}
+
+TEST(ColdTasks, ReadOnWorkers) {
+  BlockCaches caches;
+  ClusterOptions options;
+  options.shards = 2;
+  options.server_reactors = 3;
+  options.tier = data::TierPace();
+  options.tier->store_after = 5s;
+  FileRig rig(options);
+  for (const u64 bytes : {1_KiB, 40_KiB, 600_KiB})
+    for (const char* name : {"kept", "removed"})
+      rig.write(name + std::to_string(bytes), noise_for(name + std::to_string(bytes), bytes));
+  caches.on_reactors.clear();
+  caches.on_workers.clear();
+
+  run_with_evictions(rig, caches, 5);
+  rig.write("late", noise_for("late", 600_KiB));
+  for (const u64 bytes : {1_KiB, 40_KiB, 600_KiB})
+    ASSERT_TRUE(rig.run(rig.files().unlink(rig.root(), "removed" + std::to_string(bytes), {})));
+  run_with_evictions(rig, caches, 20);
+  EXPECT_EQ(rig.read("kept" + std::to_string(600_KiB)), noise_for("kept" + std::to_string(600_KiB), 600_KiB));
+
+  // The outbox, orphans, trash, open and dead segments, unused chunks, queues, empty objects, strip index.
+  for (const char* table : {"05", "0d", "15", "67", "64", "63", "51", "44", "strips"})
+    EXPECT_GT(caches.on_workers[table], 0u) << table;
+  // The decision's exceptions: the start of a backup and its links, and the directory keeper.
+  for (const char* table : {"00", "02", "06", "1b"}) caches.on_reactors.erase(table);
+  // Its other exceptions are single rows. A task that scans on the reactor would count in each of 25 rounds.
+  for (const auto& [table, reads] : caches.on_reactors) EXPECT_LE(reads, 5u) << table;
+}
+
+TEST(ColdTasks, TheWorkOfADestroyedTaskEndsByItself) {
+  sim::World world(1);
+  sim::Node& node = world.add_node("node");
+  runtime::DetachedOffload workers(node);
+  bool has_run = false;
+  const auto start_and_destroy = [](runtime::Env* env, runtime::Task<void> task) -> runtime::Task<void> {
+    runtime::Scope(env->executor()).spawn(std::move(task));
+    co_return;
+  };
+  ASSERT_TRUE(sim::run(world, node, start_and_destroy(&node, workers.run([&has_run] { has_run = true; }))));
+  world.run_for(1s);
+  EXPECT_TRUE(has_run);
+}
+
+}  // namespace cold_tasks_test
+}  // namespace claudefs::simulator
