@@ -4,8 +4,8 @@ namespace claudefs::node {
 
 class StoreLender::Borrowed final : public objects::ObjectStore {
  public:
-  Borrowed(StoreLender& lender, runtime::Env& env, std::weak_ptr<ObjectStore> store)
-      : lender_(lender), executor_(env.executor()), store_(std::move(store)) {}
+  Borrowed(runtime::PerReactor<StoreLender> lender, runtime::Env& env, std::weak_ptr<ObjectStore> store)
+      : lender_(std::move(lender)), env_(env), store_(std::move(store)) {}
 
   runtime::Task<Result<void>> put(std::string name, std::vector<Buffer> content) override {
     return call<void>([name = std::move(name), content = std::move(content)](ObjectStore& store) {
@@ -23,41 +23,38 @@ class StoreLender::Borrowed final : public objects::ObjectStore {
 
  private:
   template <class T>
-  struct Request {
-    std::function<runtime::Task<Result<T>>(ObjectStore&)> make;
-    std::weak_ptr<ObjectStore> store;
-    runtime::Executor* caller;
-    std::weak_ptr<runtime::Promised<Result<T>>> reply;
-  };
+  using Request = std::function<runtime::Task<Result<T>>(ObjectStore&)>;
 
   template <class T>
-  runtime::Task<Result<T>> call(decltype(Request<T>::make) make) {
-    const auto reply = std::make_shared<runtime::Promised<Result<T>>>(executor_);
-    Request<T> request{std::move(make), store_, &executor_, reply};
-    lender_.scope_.executor().post_remote([lender = &lender_, request = std::move(request)] {
-      if (!request.reply.expired()) lender->scope_.spawn(serve(lender, request));
-    });
-    co_return co_await reply->wait().result();
-  }
-
-  template <class T>
-  static runtime::Task<void> serve(StoreLender* lender, Request<T> request) {
-    const std::shared_ptr<ObjectStore> store = request.store.lock();
-    Result<T> result = fail(Errc::unavailable, "the settings of the object store have changed");
-    if (store != nullptr && store == lender->current_()) result = co_await request.make(*store);
-    request.caller->post_remote([reply = request.reply, result = std::move(result)] {
-      if (const auto waiting = reply.lock()) waiting->set(result);
+  runtime::Task<Result<T>> call(Request<T> request) {
+    return lender_.call<T>(env_, 0, [store = store_, request = std::move(request)](StoreLender& lender) {
+      return serve<T>(store.lock(), lender.current_(), request);
     });
   }
 
-  StoreLender& lender_;
-  runtime::Executor& executor_;
+  template <class T>
+  static runtime::Task<Result<T>> serve(std::shared_ptr<ObjectStore> lent,
+                                        std::shared_ptr<ObjectStore> current, Request<T> request) {
+    if (lent == nullptr || lent != current)
+      co_return fail(Errc::unavailable, "the settings of the object store have changed");
+    co_return co_await request(*lent).result();
+  }
+
+  const runtime::PerReactor<StoreLender> lender_;
+  runtime::Env& env_;
   const std::weak_ptr<ObjectStore> store_;
 };
 
+StoreLender::StoreLender(runtime::Env& env, data::ObjectStoreNow current)
+    : current_(std::move(current)),
+      reactors_(runtime::PerReactor<StoreLender>::create(
+          env, this, [](runtime::Env&, const runtime::PerReactor<StoreLender>&) { return nullptr; })) {}
+
+StoreLender::~StoreLender() { reactors_.close(); }
+
 std::shared_ptr<objects::ObjectStore> StoreLender::lend(runtime::Env& env,
                                                         std::weak_ptr<objects::ObjectStore> store) {
-  return std::make_shared<Borrowed>(*this, env, std::move(store));
+  return std::make_shared<Borrowed>(reactors_, env, std::move(store));
 }
 
 }  // namespace claudefs::node
