@@ -7,7 +7,7 @@
 namespace claudefs::simulator {
 namespace {
 
-thread_local BlockCaches* current_block_caches = nullptr;
+BlockCaches* current_block_caches = nullptr;
 
 class BlockCachedKv final : public store::KvWrapper {
  public:

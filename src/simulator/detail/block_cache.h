@@ -9,7 +9,7 @@
 
 namespace claudefs::simulator {
 
-// While it exists, each new store of this thread has a block cache in which a block is one row. A row is
+// While it exists, each new store of the process has a block cache in which a block is one row. A row is
 // cached if it was read or written in the current period or the one before.
 class BlockCaches {
  public:
