@@ -14,6 +14,8 @@ namespace {
 using runtime::Task;
 // Less than a client waits. The partitions of a blocked reactor must not cost the others their leases.
 constexpr runtime::Duration kKeepAliveWithin = std::chrono::seconds(1);
+// A reactor that is blocked for so long makes its node count as down.
+constexpr std::chrono::seconds kReactorAnswersWithin(3);
 
 using JoinReplies = Result<Buffer> (*)(const std::vector<Buffer>&);
 
@@ -28,12 +30,15 @@ Result<Buffer> first_reply(const std::vector<Buffer>& replies) { return replies.
 Task<Result<net::Reply>> ask_reactor(NodeReactor* main, unsigned index, net::Request request) {
   const bool is_keep_alive = request.method == meta::KeepAlive::kMethod;
   Task<Result<net::Reply>> call = main->dispatcher->forward(index, std::move(request));
-  if (!is_keep_alive) co_return co_await std::move(call).result();
-  Result<net::Reply> reply = co_await runtime::with_deadline(
-                                 main->env.executor(), main->env.now() + kKeepAliveWithin, std::move(call))
-                                 .result();
-  if (!reply && reply.error().code == Errc::timed_out) co_return net::Reply();
-  co_return reply;
+  const runtime::Instant deadline =
+      main->env.now() + (is_keep_alive ? kKeepAliveWithin : kReactorAnswersWithin);
+  Result<net::Reply> reply =
+      co_await runtime::with_deadline(main->env.executor(), deadline, std::move(call)).result();
+  if (reply || reply.error().code != Errc::timed_out) co_return reply;
+  if (is_keep_alive) co_return net::Reply();
+  co_return fail(Errc::timed_out, fmt::format("reactor {} of the node is blocked: it has not answered within "
+                                              "{} s; check the node's disks, or restart it",
+                                              index, kReactorAnswersWithin.count()));
 }
 
 Task<Result<net::Reply>> gather_replies(NodeReactor* main, unsigned reactors, JoinReplies join,

@@ -116,7 +116,7 @@ Service::Service(Parts parts, u16 shard_count)
 Result<void> Service::add_shard(ShardId shard, std::vector<NodeId> members) {
   owner_.check();
   TRY_ASSIGN(auto machine, ShardMachine::open(parts_.kv, parts_.table, shard, shard_count_));
-  machine->use_workers(parts_.env.offload());
+  machine->use_workers(workers_);
   auto hosted = std::make_unique<HostedShard>(shard, std::move(machine), parts_.env.executor());
   HostedShard* at = hosted.get();
   at->machine->set_leadership_listener([this, at](bool leader, Term term) {
