@@ -42,6 +42,8 @@ class IndexedStripReader final : public StripReader {
     co_return bytes;
   }
 
+  Task<void> warm(ShardKey key) override { (void)co_await locate(key).result(); }
+
  private:
   static constexpr u64 kCacheBytes = 4_MiB, kEntryCost = 256;
 

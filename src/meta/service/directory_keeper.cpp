@@ -14,6 +14,7 @@
 #include "meta/level.h"
 #include "meta/names.h"
 #include "meta/replay.h"
+#include "meta/warming.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
@@ -65,6 +66,20 @@ u64 middle_of(const ReadContext& state, const Inode& directory, const FragmentRe
     above -= rows[i].bytes;
   }
   return 0;
+}
+
+u64 find_middle(const ReadContext& state, InodeId directory, u64 seen_most) {
+  const Result<Inode> inode = load_directory(state, directory);
+  if (!inode) return 0;
+  return middle_of(state, *inode, load_fragments(state, directory).value_or(FragmentRecord()), seen_most);
+}
+
+void read_fragment_inodes(const ReadContext& state) {
+  const std::string table = key_of_table(Table::fragments);
+  state.scan(table, table, [&](std::string_view key, std::string_view) {
+    (void)load_inode(state, InodeId{number_in(key, table.size())});
+    return true;
+  });
 }
 
 // An unresponsive client may have made files in the fragment. Their ids tie them to its shard.
@@ -142,6 +157,7 @@ Task<Result<void>> DirectoryKeeper::split(ShardId shard, InodeId from) {
   const InodeId directory = directory_of(before);
   const bool own = directory == from;  // the directory has the first range itself
   const ReadFragments::Reply known = co_await service_.call_op(directory.shard(), ReadFragments(directory));
+  co_await service_.machine(shard)->warm_if_cold(reads_by(find_middle, from, policy_.seen_most));
   const FragmentRecord range = load_fragments(state, from).value_or(FragmentRecord());
   const u64 middle = middle_of(state, before, range, policy_.seen_most);
   if (middle == 0 || known.fragments.size() >= kFragmentsMost) co_return Result<void>();
@@ -210,6 +226,7 @@ std::vector<InodeId> DirectoryKeeper::quiet_and_small(ShardId shard, const Chang
 }
 
 Task<void> DirectoryKeeper::merge_some(ShardId shard, Changes changes) {
+  co_await service_.machine(shard)->warm_if_cold(read_fragment_inodes);
   for (const InodeId fragment : quiet_and_small(shard, changes)) {
     const Result<void> done = co_await merge(shard, fragment).result();
     // If it failed, the neighbour is too large or something was in the way: wait before the next try.

@@ -42,8 +42,8 @@ TEST(ColdTasks, ReadOnWorkers) {
   // The outbox, orphans, trash, open and dead segments, unused chunks, queues, empty objects, strip index.
   for (const char* table : {"05", "0d", "15", "67", "64", "63", "51", "44", "strips"})
     EXPECT_GT(caches.on_workers[table], 0u) << table;
-  // The decision's exceptions: the start of a backup and its links, and the directory keeper.
-  for (const char* table : {"00", "02", "06", "1b"}) caches.on_reactors.erase(table);
+  // The decision's exceptions: the start of a backup and its links.
+  for (const char* table : {"00", "02", "06"}) caches.on_reactors.erase(table);
   // Its other exceptions are single rows. A task that scans on the reactor would count in each of 25 rounds.
   for (const auto& [table, reads] : caches.on_reactors) EXPECT_LE(reads, 5u) << table;
 }

@@ -165,13 +165,13 @@ Result<store::PreparedStrip> prepare_shard_write(const ShardWrite& message, cons
 
 Handlers::Answer<ShardWrite> Handlers::shard_write(ShardWrite message, Request request) {
   store::PreparedStrip strip = co_await prepare_shard_write(message, request);
+  co_await store::warm_strip_rows(env_, shards_, std::vector(1, message.key));
   co_return co_await write_prepared(message, std::move(request), std::move(strip)).result();
 }
 
 Handlers::Answer<ShardWrite> Handlers::write_prepared(ShardWrite message, Request request,
                                                       store::PreparedStrip strip) {
   note_traffic(request);
-  co_await store::warm_strip_rows(env_, shards_, std::vector(1, message.key));
   co_await check_disk();
   co_await admit(request, message.writer);
   const SpaceLedger::InFlight in_flight(space_, request.payload.size());

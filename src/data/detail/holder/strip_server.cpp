@@ -23,6 +23,7 @@ StripServer::StripServer(Parts parts)
 StripServer::Answer StripServer::write(ShardWrite message, net::Request request) {
   store::PreparedStrip strip = co_await prepare_shard_write(message, request);
   strip.writer = &runtime::reactors_of(parts_.env).own();
+  co_await reader_->warm(message.key);
   const net::MethodTable::Handler commit = [&main = parts_.main, message, strip](net::Request arrived) {
     return payload_of(main.write_prepared(message, std::move(arrived), strip));
   };
