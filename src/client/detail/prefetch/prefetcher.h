@@ -93,6 +93,7 @@ class Prefetcher {
   struct SiblingReads {    // of the small files in one directory or fragment
     u64 misses = 0;        // first reads that no prefetch covered
     u64 checked_at = 0;    // `misses` when a fetch was last due
+    u64 not_before = 0;    // `misses`; a check visits the whole directory
     u64 chunk_credit = 0;  // bytes
     ReadPace extent_pace, chunk_pace;
   };

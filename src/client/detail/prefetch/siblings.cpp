@@ -54,7 +54,7 @@ void Prefetcher::on_small_read(const Inode& file) {
   reads.chunk_credit += entries_per_request() * kBytesPerListedEntry;
   const bool is_early = reads.misses == 1 && directory->size <= budget.credit(ScanKind::extents);
   const u64 interval = directory->size / entries_per_request();
-  if (!is_early && reads.misses < std::max<u64>(2, reads.checked_at + interval)) return;
+  if (!is_early && reads.misses < std::max<u64>({2, reads.checked_at + interval, reads.not_before})) return;
   reads.checked_at = reads.misses;
   fetch_siblings(*place);
 }
@@ -105,10 +105,17 @@ void Prefetcher::fetch_siblings(InodeId place) {
     return;
   }
   const AheadBudget cache = sibling_chunk_budget();
-  if (chunks.empty() || reads->misses < kMinReadsForChunks || !gate_.is_free(qos::Resource::read) ||
-      chunk_bytes > std::min(reads->chunk_credit, cache.memory) ||
-      with_chunks.size() > reads->chunk_pace.files_that_fit(cache))
+  if (chunks.empty() || !gate_.is_free(qos::Resource::read) || chunk_bytes > cache.memory ||
+      with_chunks.size() > reads->chunk_pace.files_that_fit(cache)) {
+    reads->not_before = 2 * reads->misses;
     return;
+  }
+  if (reads->misses < kMinReadsForChunks || chunk_bytes > reads->chunk_credit) {
+    const u64 lacking = chunk_bytes - std::min(chunk_bytes, reads->chunk_credit);
+    const u64 per_miss = entries_per_request() * kBytesPerListedEntry + chunk_bytes / with_chunks.size();
+    reads->not_before = std::max(kMinReadsForChunks, reads->misses + lacking / per_miss);
+    return;
+  }
   reads->chunk_credit = 0;
   for (const InodeId id : with_chunks) budget.spend(ScanKind::read, id);
   common_.scope.spawn(fetch_sibling_chunks(std::move(chunks)));
