@@ -3,7 +3,6 @@
 
 #include <map>
 #include <optional>
-#include <unordered_map>
 
 #include "access/fuse/detail/directory_places.h"
 #include "runtime/env.h"
@@ -31,14 +30,11 @@ class DentryTable {
 
  private:
   using ByInode = std::multimap<InodeId, const Place*>;
-  struct HashOfPlace {
-    std::size_t operator()(const Place& place) const { return hash_of(place); }
-  };
   struct Row {
     Dentry dentry;
     ByInode::iterator index;
   };
-  std::unordered_map<Place, Row, HashOfPlace> rows_;
+  std::map<Place, Row> rows_;
   ByInode by_inode_;
 };
 
