@@ -231,6 +231,20 @@ TEST_F(SharedLeasesTest, mtime_misses_no_change_never_runs_backwards_and_settles
   for (Client* each : {&a(), &b(), &older}) EXPECT_EQ(stat(*each), settled);
 }
 
+// As tar does right after a job.
+TEST_F(SharedLeasesTest, an_opened_directory_keeps_its_times_until_it_changes) {
+  share();
+  ASSERT_TRUE(cluster.run(a(), a().fs->open_directory(directory)));
+  const Inode opened = stat(a());
+  EXPECT_FALSE(is_estimate(opened));
+  EXPECT_FALSE(sees(a(), "absent"));
+  ASSERT_TRUE(cluster.run(a(), list_long(a().fs.get(), directory)));
+  EXPECT_EQ(stat(a()).changed, opened.changed);
+  EXPECT_EQ(stat(older).changed, opened.changed);
+  share();
+  EXPECT_GT(stat(a()).changed, opened.changed);
+}
+
 TEST_F(SharedLeasesTest, an_mtime_that_was_set_stays) {
   share();
   const meta::Time past{1000, 0};

@@ -154,6 +154,12 @@ std::optional<std::vector<DirectoryEntry>> rest_of(const DirectoryHandle& direct
 }  // namespace
 
 Task<Result<HandleId>> FileSystem::open_directory(InodeId directory, Caller caller, bool keep_access_time) {
+  // tar fails if a directory's times differ before and after it has read it. The listing reports any error.
+  const auto may_be_shared = [this](InodeId place) { return state_->shared.may_be_shared(place); };
+  if (may_be_shared(directory) ||
+      std::ranges::any_of(state_->names.fragments().of(directory), may_be_shared, &meta::Fragment::inode))
+    if (const Result<Inode> exact = co_await get_exact_attributes(directory).result())
+      state_->shared.note_opened(*exact);
   const HandleId handle = state_->files.next_handle();
   DirectoryHandle opened;
   opened.inode = directory;

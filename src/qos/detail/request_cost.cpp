@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "meta/cache.h"
+#include "meta/shared_directory.h"
 #include "meta/steps.h"
 
 namespace claudefs::qos {
@@ -44,6 +45,8 @@ void add_operation(RequestCost& cost, u16 kind, const Buffer& body) {
     add_extents(cost, decode_or_empty<meta::CommitWrite>(body).extents);
   } else if (kind == meta::FindFiles::kKind) {
     cost.ops += decode_or_empty<meta::FindFiles>(body).names.size();
+  } else if (kind == meta::ShareDirectory::kKind) {
+    if (!decode_or_empty<meta::ShareDirectory>(body).name.empty()) ++cost.ops;  // it is a lookup
   } else if (kind == meta::PutFiles::kKind) {
     const auto put = decode_or_empty<meta::PutFiles>(body);
     cost.ops += put.files.size();

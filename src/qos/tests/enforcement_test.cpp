@@ -3,6 +3,7 @@
 #include "codec/piece_proof.h"
 #include "data/messages.h"
 #include "data/operations.h"
+#include "meta/shared_directory.h"
 #include "qos/tests/load_rig.h"
 
 namespace claudefs::qos::qos_test {
@@ -176,6 +177,23 @@ TEST(Enforcement, a_client_that_requests_too_little_pays_the_rest_at_its_gate) {
   const auto three_for_one = [](Gate* gate, cluster::Router* router, InodeId root) -> Task<Result<void>> {
     co_await gate->admit();
     for (int i = 0; i < 3; ++i) co_await list_root(router, root);
+    co_return Result<void>();
+  };
+  rig.start(
+      "a", 3,
+      std::bind_front(three_for_one, &rig.files().gate(), &rig.machines.back().mount->router(), rig.root()));
+  rig.world.run_for(30s);
+  EXPECT_RATE(rig.rates()["a"], 300);
+}
+
+TEST(Enforcement, a_lookup_in_a_shared_directory_is_an_operation) {
+  EnforcementRig rig({.servers = 1, .clients = 0, .shards = 1});
+  rig.limit({{max_ops, 300}});
+  rig.mount("a1");
+  const auto three_for_one = [](Gate* gate, cluster::Router* router, InodeId root) -> Task<Result<void>> {
+    const meta::ShareDirectory lookup{root, "name"};
+    co_await gate->admit();
+    for (int i = 0; i < 3; ++i) co_await router->call({}, lookup);
     co_return Result<void>();
   };
   rig.start(

@@ -72,6 +72,8 @@ void SharedLeases::note_reply(InodeId place) {
 void SharedLeases::note_attributes(const Inode& place) {
   if (!is_enabled() || place.type != FileType::directory || is_in_snapshot(place.id)) return;
   note_reply(place.id);
+  if (History* known = history_.find(place.id); known != nullptr && known->unchanged_since < place.changed)
+    known->unchanged_since.reset();
   if (!is_split(place)) return;
   // An estimate from one fragment must not fall behind the others.
   meta::Time& shown = history(place.id).shown;
@@ -82,6 +84,14 @@ void SharedLeases::note_change(InodeId place, bool creates) {
   History& known = history(place);
   known.contended_until = common_.env.now() + kContentionRemembered;
   (creates ? known.creates : known.unlinks) = kLookupsPerChange;
+  known.unchanged_since.reset();
+}
+
+// An estimate would change the times of a directory whose writers have just finished.
+void SharedLeases::note_opened(const Inode& directory) {
+  history(directory.id).unchanged_since = directory.changed;
+  for (const meta::Fragment& fragment : fragments_.of(directory.id))
+    history(fragment.inode).unchanged_since = directory.changed;
 }
 
 bool SharedLeases::should_request(InodeId place) {
@@ -91,7 +101,8 @@ bool SharedLeases::should_request(InodeId place) {
   if (known != nullptr && now < known->not_before) return false;
   if (common_.options.random_delegation)
     return leases_.granted(place) != LeaseMode::write && common_.env.random().between(0, 2) == 0;
-  return known != nullptr && now < known->contended_until && leases_.granted(place) == LeaseMode::none;
+  return known != nullptr && now < known->contended_until && !known->unchanged_since &&
+         leases_.granted(place) == LeaseMode::none;
 }
 
 void SharedLeases::guess_intent(meta::ShareDirectory& lookup) {

@@ -50,6 +50,7 @@ class SharedLeases {
   void note_reply(InodeId place);  // one without a lease shows contention
   void note_attributes(const Inode& place);
   void note_change(InodeId place, bool creates);
+  void note_opened(const Inode& directory);  // with its exact attributes
   bool should_request(InodeId place);
   void guess_intent(meta::ShareDirectory& lookup);
 
@@ -96,6 +97,8 @@ class SharedLeases {
     runtime::Instant not_before{};
     u8 creates = 0, unlinks = 0;  // so many lookups are expected to precede one
     meta::Time shown;             // of a directory
+    // The directory's ctime when it was opened, until a later change is seen.
+    std::optional<meta::Time> unchanged_since;
   };
   History& history(InodeId place);
   Lease* find(InodeId place) const;
