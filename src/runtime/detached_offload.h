@@ -2,12 +2,12 @@
 
 #include <memory>
 
-#include "runtime/env.h"
+#include "runtime/disk_readers.h"
 #include "runtime/scope.h"
 
 namespace claudefs::runtime {
 
-// Destroying a frame that awaits Env::offload() blocks the reactor until its running work ends. Here the work
+// Destroying a frame that awaits disk_readers() blocks the reactor until its running work ends. Here the work
 // continues by itself instead, so it must own all that it uses. Only the destructor waits.
 class DetachedOffload final : public Offload {
  public:
@@ -21,7 +21,7 @@ class DetachedOffload final : public Offload {
 
  private:
   Task<void> finish(std::function<void()> work, std::shared_ptr<Event> done) {
-    co_await env_.offload().run(std::move(work));
+    co_await disk_readers(env_).run(std::move(work));
     done->set();
   }
 

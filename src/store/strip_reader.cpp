@@ -5,6 +5,7 @@
 #include "base/lru.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "runtime/disk_readers.h"
 #include "runtime/owner.h"
 #include "store/detail/blocks.h"
 #include "store/detail/strip_index.h"
@@ -91,7 +92,7 @@ class IndexedStripReader final : public StripReader {
     const std::shared_ptr<const Kv> snapshot = disk->index->snapshot();
     if (!snapshot) co_return row;
     const auto found = std::make_shared<Result<std::optional<Strip>>>();
-    co_await env_.offload().run(
+    co_await runtime::disk_readers(env_).run(
         [found, snapshot, device, key] { *found = find_strip(*snapshot, device, key); });
     co_return std::move(*found);
   }

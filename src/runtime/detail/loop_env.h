@@ -1,6 +1,8 @@
 // The Env of one real reactor.
 #pragma once
 
+#include <optional>
+
 #include "runtime/detail/disk.h"
 #include "runtime/detail/network.h"
 #include "runtime/detail/reactor_set.h"
@@ -15,13 +17,17 @@ class LoopEnv final : public Env {
         pool_(loop, set.workers()),
         system_calls_(loop, set.system_calls()),
         network_(loop, system_calls_, set, own, index),
-        disk_(loop, system_calls_) {}
+        disk_(loop, system_calls_),
+        set_(set) {}
 
   UringLoop& executor() override { return loop_; }
   Random& random() override { return random_; }
   OffloadPool& offload() override { return pool_; }
   Network& network() override { return network_; }
   Disk& disk() override { return disk_; }
+  Offload& disk_readers() {
+    return disk_readers_ ? *disk_readers_ : disk_readers_.emplace(loop_, set_.disk_readers());
+  }
 
  private:
   UringLoop& loop_;
@@ -30,6 +36,8 @@ class LoopEnv final : public Env {
   OffloadPool system_calls_;
   UringNetwork network_;
   UringDisk disk_;
+  ReactorSet& set_;
+  std::optional<OffloadPool> disk_readers_;  // only nodes use them
 };
 
 }  // namespace claudefs::runtime::detail

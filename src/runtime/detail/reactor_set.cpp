@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "runtime/detail/loop_env.h"
+#include "runtime/disk_readers.h"
 #include "runtime/reactor_load.h"
 
 namespace claudefs::runtime::detail {
@@ -38,7 +39,8 @@ ReactorSet::ReactorSet(UringLoop& main, const ReactorOptions& options)
       system_calls_(std::make_shared<WorkerThreads>(1, kMaxSystemCallThreads)),
       threads_(std::max(options.reactors, 1u)),
       started_(threads_.size()),
-      main_reactor_(std::make_unique<MainReactor>(*this)) {}
+      main_reactor_(std::make_unique<MainReactor>(*this)),
+      max_disk_readers_(std::max(options.offload_threads, options.max_offload_threads)) {}
 
 // Reactors post to each other, so no loop may end before all tasks have.
 ReactorSet::~ReactorSet() {
@@ -71,7 +73,19 @@ IoThread* ReactorSet::watchdog() {
   return watchdog_.get();
 }
 
+std::shared_ptr<WorkerThreads> ReactorSet::disk_readers() {
+  const std::lock_guard lock(lock_);
+  if (!disk_readers_) disk_readers_ = std::make_shared<WorkerThreads>(1, max_disk_readers_);
+  return disk_readers_;
+}
+
 }  // namespace claudefs::runtime::detail
+
+claudefs::runtime::Offload& claudefs::runtime::disk_readers(Env& env) {
+  const bool is_real = dynamic_cast<detail::OffloadPool*>(&env.offload()) != nullptr;
+  return is_real ? dynamic_cast<detail::LoopEnv&>(reactors_of(env).own().env()).disk_readers()
+                 : env.offload();
+}
 
 std::vector<claudefs::runtime::Duration> claudefs::runtime::reactor_busy_times(Env& env) {
   const detail::ReactorSet& set = dynamic_cast<detail::MainReactor&>(reactors_of(env).own()).set();

@@ -25,6 +25,7 @@ class ReactorSet {
   UringLoop& main() const { return main_; }
   const std::shared_ptr<WorkerThreads>& workers() const { return workers_; }
   const std::shared_ptr<WorkerThreads>& system_calls() const { return system_calls_; }
+  std::shared_ptr<WorkerThreads> disk_readers();  // starts them if necessary
 
  private:
   UringLoop& main_;
@@ -36,6 +37,8 @@ class ReactorSet {
   std::vector<std::atomic<IoThread*>> started_;     // the same, for use without the lock
   std::unique_ptr<IoThread> watchdog_;
   std::unique_ptr<IoReactor> main_reactor_;
+  const unsigned max_disk_readers_;
+  std::shared_ptr<WorkerThreads> disk_readers_;
 };
 
 }  // namespace claudefs::runtime::detail

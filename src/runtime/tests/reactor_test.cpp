@@ -11,6 +11,7 @@
 #include <sstream>
 #include <thread>
 
+#include "runtime/disk_readers.h"
 #include "runtime/reactor_load.h"
 #include "runtime/reactors.h"
 #include "runtime/scope.h"
@@ -207,6 +208,19 @@ Task<void> list_while_workers_are_busy(Env& env, int workers) {
 TEST_BOTH_LOOPS(Offload, GrowsOnDemandAndDoesNotBlockSystemCalls) {
   auto reactor = make_reactor({.max_offload_threads = 8});
   reactor->run(list_while_workers_are_busy(reactor->env(), 8));
+}
+
+Task<void> compute_while_reads_hang(Env& env) {
+  std::latch computed(1);
+  Scope scope(env.executor());
+  for (int i = 0; i < 8; ++i) scope.spawn(disk_readers(env).run([&] { computed.wait(); }));
+  co_await env.executor().sleep(1ms);
+  co_await env.offload().run([&] { computed.count_down(); });
+  co_await scope.join();
+}
+TEST_BOTH_LOOPS(Offload, IsNotBlockedByHungDiskReads) {
+  auto reactor = make_reactor();
+  reactor->run(compute_while_reads_hang(reactor->env()));
 }
 
 Task<void> use_own_frame(Env& env, std::atomic<int>& ran) {

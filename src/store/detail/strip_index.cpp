@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "runtime/disk_readers.h"
 #include "store/detail/fixed.h"
 #include "store/strip_warming.h"
 #include "wire/codec.h"
@@ -51,7 +52,7 @@ runtime::Task<void> warm_indexes(runtime::Env* env, std::vector<std::shared_ptr<
     const std::shared_ptr<const Kv> rows = disk->kv.snapshot();
     if (rows == nullptr) continue;
     std::function<void()> work = [reads, rows, device = disk->device] { (void)reads(*rows, device); };
-    co_await env->offload().run(std::move(work));
+    co_await runtime::disk_readers(*env).run(std::move(work));
   }
 }
 
