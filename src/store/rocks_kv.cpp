@@ -17,6 +17,7 @@
 
 #include "base/log.h"
 #include "runtime/shared_semaphore.h"
+#include "runtime/thread_lock.h"
 #include "store/detail/rocks_files.h"
 #include "store/inspect.h"
 #include "store/kv_uncached.h"
@@ -210,6 +211,29 @@ class RocksIterator final : public KvIterator {
   u64 passed_ = 0;
 };
 
+// The snapshots that workers read. Any reactor may use it.
+class LentSnapshots {
+ public:
+  void add(runtime::Instant now, std::weak_ptr<void> life) {
+    const std::lock_guard lock(lock_);
+    std::erase_if(lent_, [](const Lent& each) { return each.life.expired(); });
+    lent_.push_back({now, std::move(life)});
+  }
+  bool has_hung_read(runtime::Instant now) const {
+    const std::lock_guard lock(lock_);
+    const auto oldest = std::ranges::find_if(lent_, [](const Lent& each) { return !each.life.expired(); });
+    return oldest != lent_.end() && now - oldest->since > kReadHangsAfter;
+  }
+
+ private:
+  struct Lent {
+    runtime::Instant since;
+    std::weak_ptr<void> life;
+  };
+  mutable runtime::ThreadLock lock_;
+  std::vector<Lent> lent_;  // oldest first
+};
+
 // What the partitions of one database share.
 struct Progress {
   std::atomic<u64> writes = 1;
@@ -217,6 +241,7 @@ struct Progress {
   std::atomic<u64> unstalled = 0;  // the same. Only writes cause a stall, and asking RocksDB takes its mutex
   std::atomic<unsigned> views = 1;
   runtime::SharedSemaphore flushing{1};
+  LentSnapshots snapshots;  // of all views: nobody asks those of the strip index whether they are stalled
 };
 
 class RocksReader : public Kv {
@@ -282,7 +307,8 @@ class RocksKv final : public RocksReader, public Rewritable {
         env_(env),
         cipher_(first.cipher_),
         memory_most_(first.memory_most_),
-        progress_(first.progress_) {}
+        progress_(first.progress_),
+        is_first_(false) {}
 
   std::unique_ptr<Kv> add_partition(runtime::Env& env) override {
     return std::make_unique<RocksKv>(env, *this);
@@ -292,8 +318,8 @@ class RocksKv final : public RocksReader, public Rewritable {
   }
   std::unique_ptr<Kv> snapshot() override {
     auto rows = std::make_unique<RocksSnapshot>(directory_, db_, counter_);
-    std::erase_if(snapshots_, [](const Lent& each) { return each.life.expired(); });
-    snapshots_.push_back({env_.now(), rows->life()});
+    progress_->snapshots.add(env_.now(), rows->life());
+    if (!is_first_) snapshots_.add(env_.now(), rows->life());
     return rows;
   }
 
@@ -402,7 +428,7 @@ class RocksKv final : public RocksReader, public Rewritable {
   }
 
   bool is_stalled() const override {
-    if (has_hung_read()) return true;
+    if ((is_first_ ? progress_->snapshots : snapshots_).has_hung_read(env_.now())) return true;
     const u64 writes = progress_->writes;
     if (progress_->unstalled == writes) return false;
     if (is_behind()) return true;
@@ -414,10 +440,6 @@ class RocksKv final : public RocksReader, public Rewritable {
 
  private:
   using Properties = rocksdb::DB::Properties;
-  struct Lent {
-    runtime::Instant since;
-    std::weak_ptr<void> life;
-  };
 
   static u64 room_for(u64 unflushed) { return 2 * unflushed + kFreeLeast; }
   u64 property(const std::string& name) const {
@@ -426,11 +448,6 @@ class RocksKv final : public RocksReader, public Rewritable {
     return value;
   }
   u64 unflushed_bytes() const { return property(Properties::kCurSizeAllMemTables); }
-  bool has_hung_read() const {
-    const auto oldest =
-        std::ranges::find_if(snapshots_, [](const Lent& each) { return !each.life.expired(); });
-    return oldest != snapshots_.end() && env_.now() - oldest->since > kReadHangsAfter;
-  }
 
   bool is_behind() const {
     std::string level0_files = "0";
@@ -452,7 +469,8 @@ class RocksKv final : public RocksReader, public Rewritable {
   const CipherPtr cipher_;
   const u64 memory_most_;  // of rows that are not flushed, while the disk has room
   const std::shared_ptr<Progress> progress_;
-  std::vector<Lent> snapshots_;  // oldest first
+  const bool is_first_ = true;  // that view reports the hung reads of all
+  LentSnapshots snapshots_;
 };
 
 // Rewriting files changes no row, so it may bypass the caches.

@@ -4,7 +4,7 @@
 
 #include <atomic>
 
-#include "store/kv.h"
+#include "store/kv_uncached.h"
 #include "store/tests/support.h"
 
 namespace claudefs::store {
@@ -35,6 +35,24 @@ TEST(RocksKv, ReportsAStallBeforeWritesBlock) {
   flushes_blocked.notify_all();
   while (kv->is_stalled()) threads.SleepForMicroseconds(1000);
   for (int row = 0; row < rows; ++row) EXPECT_TRUE(kv->get(std::to_string(row)).value());
+}
+
+TEST(RocksKv, ReportsAHungReadOfTheStripIndex) {
+  const auto reactor = make_reactor();
+  const TemporaryDirectory directory;
+  const auto kv = open_rocks(reactor->env(), directory / "kv", {}).value();
+  const std::unique_ptr<Kv> partition = kv->add_partition(reactor->env());
+  const std::unique_ptr<Kv> index = add_uncached(*kv, reactor->env());
+  std::unique_ptr<Kv> of_worker = index->snapshot();
+  ASSERT_NE(of_worker, nullptr);
+  const auto wait = [](runtime::Env* env, const Kv* hung) -> runtime::Task<void> {
+    while (!hung->is_stalled()) co_await env->executor().sleep(std::chrono::milliseconds(100));
+  };
+  reactor->run(wait(&reactor->env(), index.get()));
+  EXPECT_TRUE(kv->is_stalled());
+  EXPECT_FALSE(partition->is_stalled());
+  of_worker.reset();
+  EXPECT_FALSE(kv->is_stalled());
 }
 
 }  // namespace
