@@ -1,5 +1,6 @@
 """One node's RocksDB is slow, which costs no election, or hangs: status says so, and the mount continues."""
 import os
+import resource
 import shutil
 import signal
 import time
@@ -9,11 +10,12 @@ from typing import Any
 
 from lib import HERE, Playground, Prober, Skip, check, must, noise, wait_for
 
-SCENARIO = {"area": "disks", "limit": 400, "gate": False}
+SCENARIO = {"area": "disks", "limit": 600, "gate": False}
 
 NODE = 3
 INLINE_BYTES = 8000  # such files are stored in the metadata
 SESSION_TIMEOUT = 10
+HOLD_SECONDS = 30  # a new leader purges nothing for so long, and a report of an open file lasts as long
 
 
 def stall_seconds(pg: Playground, node: int = NODE) -> float:
@@ -120,11 +122,55 @@ def hung_read(pg: Playground, control: Path, files: list[Path]) -> float:
     return finish(pg, prober)
 
 
+def pause_during_purge(work: str, control: Path) -> None:
+    """The machine stops while the purge waits for a cold read. The first request afterwards comes too late."""
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    pg = Playground(work, "single", nodes=1).up()
+    paths = [Path(pg.mount, str(number)) for number in range(2500)]  # their orphans fill several blocks
+    files = [os.open(path, os.O_CREAT | os.O_RDWR | os.O_DIRECT) for path in paths]
+    for file in files:
+        os.write(file, b"open")
+    for file in files:
+        os.fsync(file)
+    for path in paths:
+        path.unlink()
+    must(["sync", pg.mount])
+    time.sleep(2)  # for the report that follows an unlink
+    os.kill(pg.node_pid(1), signal.SIGTERM)
+    wait_for(lambda: not pg.node_pid(1), 60, "the end of the node")
+    (control / "blocked").unlink(missing_ok=True)
+    pg.variables = {"LD_PRELOAD": str(control / "slow_tables.so"), "SLOW_TABLES": str(control)}
+    pg.start(1)
+    pg.variables = {}
+    time.sleep(HOLD_SECONDS - 6)
+    (control / "worker_read").touch()
+    time.sleep(11)
+    check((control / "blocked").exists(), "no task read a table")
+    processes = pg.node_pid(1), pg.client_pid()
+    for process in processes:
+        os.kill(process, signal.SIGSTOP)
+    time.sleep(HOLD_SECONDS + 2)
+    (control / "worker_read").unlink()
+    for process in processes:
+        os.kill(process, signal.SIGCONT)
+        time.sleep(1.5)
+    time.sleep(5)
+    for file in files[:300]:  # a purged one fails with ESTALE
+        os.write(file, b"still")
+        os.fsync(file)
+    for file in files:
+        os.close(file)
+    pg.destroy()
+
+
 def run(context: Any) -> str:
     if not shutil.which("cc"):
         raise Skip("needs a C compiler")
     control = Path(context.work)
     must(["cc", "-shared", "-fPIC", "-o", str(control / "slow_tables.so"), f"{HERE}/slow_tables.c"])
+    context.steps.run("pause_during_purge", pause_during_purge, context.work, control, limit=200)
+    if context.only:
+        return ""
     pg = Playground(context.work).up()
     restart(pg, control)
     files, flush_gap = hung_flush(pg, control)

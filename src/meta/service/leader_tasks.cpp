@@ -168,9 +168,15 @@ std::vector<InodeId> NamespaceService::purgeable(ShardId shard, OrphanSearch& se
 }
 
 runtime::Task<Result<bool>> NamespaceService::purge(ShardId shard, OrphanSearch* search) {
-  if (service_.env().now() >= search->not_before)
+  const runtime::Instant began = service_.env().now();
+  if (began >= search->not_before)
     co_await service_.machine(shard)->warm_if_cold(reads_by(read_orphan_rows, search->from));
   PurgeInodes op{purgeable(shard, *search)};
+  // Holds may have expired during a stall in these reads, which clean_up() would notice too late.
+  if (const runtime::Instant now = service_.env().now(); now - began > kLeaderStalledAfter) {
+    trash_search(shard).open_files_known_at = search->not_before = now + kHoldOpenFor;
+    op.inodes.clear();
+  }
   if (!op.inodes.empty()) {
     if (level_of(state(shard)) >= kGuardedPurgeLevel) op.last_suspension = last_suspension(state(shard));
     CFS_PROBE(meta_orphans_purged, "files without names that nobody holds open go");
