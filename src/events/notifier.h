@@ -35,7 +35,7 @@ class Notifier {
   const Parts parts_;
   ReadChannel::Reply known_;
   u64 sent_below_ = 0;  // the cluster may not know yet
-  std::optional<i64> unreachable_since_;
+  std::optional<runtime::Instant> unreachable_since_;
   bool has_reported_quorum_ = false;
   std::string error_;
   runtime::Backoff backoff_{std::chrono::seconds(5), std::chrono::minutes(5)};

@@ -28,7 +28,7 @@ Task<void> Notifier::run() {
       unreachable_since_.reset();
       continue;
     }
-    const i64 began = seconds_now(parts_.env);
+    const runtime::Instant began = parts_.env.now();  // the agreed time may jump when a node rejoins
     const Result<void> outcome = co_await send_pending();
     if (outcome || !is_retryable(outcome.error().code)) {
       unreachable_since_.reset();
@@ -68,7 +68,8 @@ Task<Result<void>> Notifier::send_pending() {
 
 // Nothing can be recorded or claimed now, so the first sender that is up reports it.
 Task<void> Notifier::report_lost_quorum() {
-  const i64 now = seconds_now(parts_.env), since = unreachable_since_.value_or(now);
+  const i64 now = seconds_now(parts_.env);
+  const i64 since = now - (parts_.env.now() - unreachable_since_.value_or(parts_.env.now())) / 1s;
   if (has_reported_quorum_ || now - since <= kOutageSeconds || parts_.env.now() < retry_at_) co_return;
   for (const auto& [node, updated] : known_.state.senders)
     if (node < parts_.self && parts_.is_up(node)) co_return;
