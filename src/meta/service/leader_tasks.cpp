@@ -59,21 +59,28 @@ runtime::Task<void> NamespaceService::format(ShardId shard, Term) {
   }
 }
 
+// clean_up() calls this every second. After a longer gap, reports of open files may be unread, and their
+// clients may have given up. Any task may be the first to run then.
+NamespaceService::TrashSearch& NamespaceService::trash_search(ShardId shard) {
+  TrashSearch& search = trash_searches_[shard];
+  const runtime::Instant now = service_.env().now();
+  if (now - std::exchange(search.used_at, now) > kLeaderStalledAfter)
+    search.open_files_known_at = std::max(search.open_files_known_at, now + kHoldOpenFor);
+  return search;
+}
+
 // Clients remove thousands of files a second, so this goes on while there is more to do. It pauses for a
 // third of that time.
 runtime::Task<void> NamespaceService::clean_up(ShardId shard, Term) {
   runtime::Env& env = service_.env();
   OrphanSearch search{.not_before = env.now() + kHoldOpenFor};
-  trash_search(shard) = {.open_files_known_at = search.not_before};
+  trash_search(shard) = {.open_files_known_at = search.not_before, .used_at = env.now()};
   if (co_await service_.barrier(shard).result() &&
       !co_await read_warmed(service_, shard, has_rows_in, Table::session))
     trash_search(shard).open_files_known_at = env.now();
   runtime::Instant next = runtime::next_round(env.now(), 1s);
   for (u32 round = 1;; ++round) {
     co_await env.executor().sleep_until(next);
-    // Reports of open files that came during a stall are not read yet, and their clients may have given up.
-    if (env.now() - next > kLeaderStalledAfter)
-      trash_search(shard).open_files_known_at = search.not_before = env.now() + kHoldOpenFor;
     next = runtime::next_round(env.now(), 1s);
     orphan_clock_.read(env, kHoldOpenFor);
     bool orphans = true, trash = true;
@@ -141,6 +148,7 @@ void NamespaceService::scan_unheld_orphans(ShardId shard,
 std::vector<InodeId> NamespaceService::purgeable(ShardId shard, OrphanSearch& search) {
   std::vector<InodeId> out;
   const runtime::Instant now = service_.env().now();
+  search.not_before = std::max(search.not_before, trash_search(shard).open_files_known_at);
   if (now < search.not_before) return out;
   if (search.from.empty())
     std::erase_if(held_open_, [&](const auto& entry) { return now - entry.second.at >= kHoldOpenFor; });
@@ -168,15 +176,11 @@ std::vector<InodeId> NamespaceService::purgeable(ShardId shard, OrphanSearch& se
 }
 
 runtime::Task<Result<bool>> NamespaceService::purge(ShardId shard, OrphanSearch* search) {
-  const runtime::Instant began = service_.env().now();
-  if (began >= search->not_before)
+  if (service_.env().now() >= search->not_before)
     co_await service_.machine(shard)->warm_if_cold(reads_by(read_orphan_rows, search->from));
   PurgeInodes op{purgeable(shard, *search)};
-  // Holds may have expired during a stall in these reads, which clean_up() would notice too late.
-  if (const runtime::Instant now = service_.env().now(); now - began > kLeaderStalledAfter) {
-    trash_search(shard).open_files_known_at = search->not_before = now + kHoldOpenFor;
-    op.inodes.clear();
-  }
+  // The scan itself may have waited for the disk.
+  if (service_.env().now() < trash_search(shard).open_files_known_at) op.inodes.clear();
   if (!op.inodes.empty()) {
     if (level_of(state(shard)) >= kGuardedPurgeLevel) op.last_suspension = last_suspension(state(shard));
     CFS_PROBE(meta_orphans_purged, "files without names that nobody holds open go");

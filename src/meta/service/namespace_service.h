@@ -74,8 +74,10 @@ class NamespaceService {
     };
     std::map<QuotaSubject, OfSubject> subjects;
     runtime::Instant open_files_known_at = runtime::Instant::never();
+    runtime::Instant used_at{};
   };
-  TrashSearch& trash_search(ShardId shard) { return trash_searches_[shard]; }
+  // Postpones `open_files_known_at` after a stall, so ask again after each suspension.
+  TrashSearch& trash_search(ShardId shard);
   // The strongest use that a live session has reported. Older clients do not say whether they write.
   enum class Hold : u8 { none, replicating, reading, perhaps_writing, writing };
   Hold hold_on(ShardId shard, InodeId inode) const;

@@ -131,8 +131,9 @@ Task<Result<Buffer>> evict_trash(NamespaceService& leader, Asked<EvictTrash> ask
     }
   if (!expire.places.empty()) co_await service.propose_op(shard, expire);
   PurgeInodes purge;
+  const bool knows_open_files = service.env().now() >= leader.trash_search(shard).open_files_known_at;
   for (const TrashPlace place : expire.places)
-    if (!leader.is_open(shard, place.inode)) purge.inodes.push_back(place.inode);
+    if (knows_open_files && !leader.is_open(shard, place.inode)) purge.inodes.push_back(place.inode);
   const EvictTrash::Reply reply{purge.inodes.size()};
   if (reply.files != 0) {
     CFS_PROBE(meta_trash_evicted, "files leave the trash early because of a quota");
