@@ -17,6 +17,11 @@ SimExecutor::SimExecutor(Node& node, u64 seed, unsigned reactor)
       drift_(0) {
   const Duration most = node.world().faults().clock_skew_max;
   skew_ = schedule_.between_times(0ns, most * 2) - most;
+  // A machine has one clock, and a further reactor may start after the faults have changed.
+  if (reactor != 0) {
+    drift_ = static_cast<const SimExecutor&>(node.executor()).drift_;
+    return;
+  }
   const u32 drift_most = node.world().faults().clock_drift_max;
   RandomStream stream(seed, "drift", node.index());
   drift_ = static_cast<i64>(stream.between(0, 2 * u64{drift_most})) - drift_most;

@@ -40,6 +40,16 @@ Task<void> note_visits(Env* env, std::string* visited) {
   *visited = (co_await visit_reactors(&reactors_of(*env).own(), 3)).value_or("failed");
 }
 
+TEST(Reactors, OneThatStartsAfterTheFaultsHasItsMachinesClock) {
+  World world(1, {.clock_drift_max = 100'000});
+  Node& node = world.add_node("node");
+  world.run_for(std::chrono::seconds(100));
+  ASSERT_NE(node.now(), world.now());
+  world.faults() = {};
+  node.set_reactors(3);
+  EXPECT_EQ(reactors_of(node).at(2)->env().now(), node.now());
+}
+
 TEST(Reactors, RealOnesCallEachOther) {
   const auto main = Reactor::create({.reactors = 3}).value();
   std::string visited;
