@@ -220,9 +220,9 @@ def read_page(port, token=None, trust=None, path="/metrics"):
 
 
 def mount_metrics(log):
-    """The same of the mount that writes this log, which says where the page is."""
+    """The same of the mount that writes this log. After `mount --replace`, another mount may have taken its port."""
     with open(log) as f:
-        address = [line for line in f if "mounted" in line][-1].split("metrics=")[1].split()[0]
+        address = re.findall(r' mount (?:mounted|"took over the mount") .*metrics=(\S+)', f.read())[-1]
     return metrics(address.strip('"'))
 
 
@@ -288,8 +288,12 @@ def outcome_of(function, *args):
         return {"status": "skipped", "error": str(skip)}
     except Failure as failure:
         return {"status": "failed", "error": str(failure)}
-    except Exception:
-        return {"status": "failed", "error": traceback.format_exc()}
+    except Exception as error:
+        # Summaries show only the first line or the last.
+        ours = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename.startswith(ROOT)]
+        where = " > ".join(f"{frame.name}:{frame.lineno}" for frame in ours[1:])
+        summary = f"{type(error).__name__} in {where}: {str(error).partition(chr(10))[0]}"
+        return {"status": "failed", "error": f"{summary}\n{traceback.format_exc()}{summary}"}
 
 
 def print_outcome(outcome):
