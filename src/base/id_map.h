@@ -1,11 +1,11 @@
-// A std::map by id that remembers where it found the last ids. One request looks up the same two or three
-// inodes many times, in maps that may have a million entries.
+// A std::map by id with a direct-mapped index that grows with it. A request looks up its inodes many times,
+// in maps that may have a million entries.
 #pragma once
 
-#include <array>
 #include <map>
 #include <optional>
 #include <utility>
+#include <vector>
 
 namespace claudefs {
 
@@ -27,6 +27,7 @@ class IdMap {
   std::pair<iterator, bool> try_emplace(Id id) {
     if (const std::optional<iterator> at = recall(id)) return {*at, false};
     const std::pair<iterator, bool> placed = map_.try_emplace(id);
+    if (map_.size() > recent_.size()) recent_.assign(2 * recent_.size(), std::nullopt);
     slot_of(id) = {id, placed.first};
     return placed;
   }
@@ -41,7 +42,7 @@ class IdMap {
     if (const iterator at = find(id); at != end()) erase(at);
   }
   void clear() {
-    recent_.fill(std::nullopt);
+    recent_ = std::vector<Slot>(kMinSlots);
     map_.clear();
   }
 
@@ -55,7 +56,13 @@ class IdMap {
 
  private:
   using Slot = std::optional<std::pair<Id, iterator>>;
-  Slot& slot_of(Id id) const { return recent_[id.value % recent_.size()]; }
+  static constexpr std::size_t kMinSlots = 64;  // a power of two
+
+  // Consecutive ids get consecutive slots. The high bits, which differ between shards, choose where these
+  // begin.
+  Slot& slot_of(Id id) const {
+    return recent_[(id.value + (id.value >> 44) * 0x9e3779b1) & (recent_.size() - 1)];
+  }
   std::optional<iterator> recall(Id id) const {
     const Slot& slot = slot_of(id);
     return slot && slot->first == id ? std::optional(slot->second) : std::nullopt;
@@ -68,7 +75,7 @@ class IdMap {
   }
 
   mutable Map map_;  // so that a search of a constant map can remember an iterator
-  mutable std::array<Slot, 64> recent_;
+  mutable std::vector<Slot> recent_ = std::vector<Slot>(kMinSlots);
 };
 
 }  // namespace claudefs

@@ -11,6 +11,8 @@
 namespace claudefs::client {
 
 inline constexpr runtime::Duration kNameTrusted = std::chrono::seconds(1);  // the max timeout of a name
+// Linux starts a timeout when it gets the reply, and rounds it up to clock ticks of up to 10 ms.
+inline constexpr runtime::Duration kJiffyRounding = std::chrono::milliseconds(20);
 
 // Why the kernel wants a file's attributes.
 enum class AttributesFor : u8 {

@@ -161,7 +161,7 @@ class GapCache final : public KvWrapper {
     Result<std::optional<std::string>> row = below().get(key);
     if (!row || *row) return row;
     if (key.size() >= sizeof(u64)) look_ahead(key);
-    if (filter_.count_miss(key)) filter_.learn(key, *iterate());
+    if (const std::size_t rows = filter_.count_miss(key)) filter_.learn(key, *iterate(), rows);
     return row;
   }
 

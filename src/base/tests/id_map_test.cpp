@@ -16,7 +16,7 @@ TEST(IdMap, behaves_like_a_map) {
   IdMap<InodeId, u64> map;
   std::map<InodeId, u64> model;
   for (u64 step = 0; step < 50'000; ++step) {
-    const InodeId id{random() % 200};  // several for each slot
+    const InodeId id{random() % 200 * 16 + (random() % 3 << 44)};  // several for each slot
     const u64 choice = random() % 1000;
     if (choice == 0) {
       map.clear();

@@ -55,6 +55,36 @@ TEST_F(GivenNamesTest, one_that_has_gone_since_its_lookup_is_not_trusted) {
   EXPECT_EQ(a.fs->give_name(meta::kRootInode, "file", {}), 1s);
 }
 
+TEST_F(GivenNamesTest, one_that_has_just_expired_is_invalidated_too) {
+  ASSERT_FALSE(cluster.run(a, a.fs->lookup(meta::kRootInode, "new")));
+  cluster.world.run_for(1s);
+  ASSERT_EQ(a.fs->give_name(meta::kRootInode, "new", {}), 1s);
+  trusted.insert("new");
+  cluster.world.run_for(1001ms);  // Linux trusts it until its next clock tick
+  create(b, "new");
+  EXPECT_TRUE(trusted.empty());
+}
+
+TEST_F(GivenNamesTest, after_a_recall_the_timeout_of_a_subdirectory_grows_with_the_time_since) {
+  const InodeId sub =
+      cluster.run(b, b.fs->make_directory({.parent = meta::kRootInode, .name = "sub", .mode = 0755}))->id;
+  ASSERT_FALSE(cluster.run(a, a.fs->lookup(meta::kRootInode, "0")));
+  change_after(1);
+  const auto timeout_after = [&](runtime::Duration pause) {
+    cluster.world.run_for(pause);
+    size_of(a, meta::kRootInode);
+    EXPECT_TRUE(cluster.run(a, a.fs->lookup(meta::kRootInode, "sub")));
+    return a.fs->give_name(meta::kRootInode, "sub", sub);
+  };
+  EXPECT_EQ(timeout_after(10ms), 0s);
+  const runtime::Duration timeout = timeout_after(2s);
+  EXPECT_GT(timeout, 300ms);
+  EXPECT_LT(timeout, 500ms);
+  ASSERT_FALSE(cluster.run(a, a.fs->lookup(meta::kRootInode, "absent")));
+  EXPECT_EQ(a.fs->give_name(meta::kRootInode, "absent", {}), 0s);
+  EXPECT_EQ(timeout_after(4s), 1s);
+}
+
 TEST_F(GivenNamesTest, too_many_to_note_are_waited_for) {
   EXPECT_GE(change_after(GivenNames::kMost + 1000), 1s);
 }

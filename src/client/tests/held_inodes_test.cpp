@@ -427,6 +427,13 @@ TEST_F(HeldInodesTest, the_directories_of_a_parallel_job_are_placed_by_the_serve
   EXPECT_EQ(made_by_servers("alone", 1), 0u);
   EXPECT_EQ(made_by_servers("rank", 16), 14u);
   EXPECT_EQ(made_by_servers("again", 16), 0u);
+
+  cluster.world.run_for(10s);
+  NewNode later = in(top, "later");
+  later.thread = 200;
+  const u64 before = a.fs->changes().made;
+  EXPECT_TRUE(cluster.run(a, a.fs->make_directory(later)).has_value());
+  EXPECT_EQ(a.fs->changes().made, before + 1) << "a later command counts as a part of the job";
 }
 
 TEST_F(HeldInodesTest, a_small_file_is_copied_without_a_commit) {

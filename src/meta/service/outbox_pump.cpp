@@ -33,7 +33,8 @@ class Pump {
     scope_.spawn(acknowledge());
     for (;;) {
       shard_.outbox_dirty = shard_.outbox_urgent = false;
-      const std::vector<ShardId> destinations = co_await read_warmed(service_, shard_.id, waiting, sent_);
+      const std::vector<ShardId> destinations =
+          co_await read_warmed(service_, shard_.id, waiting, std::make_shared<const Sent>(sent_));
       for (const ShardId to : destinations)
         if (sending_.insert(to).second) scope_.spawn(send(to));
       if (!shard_.outbox_dirty)
@@ -52,10 +53,10 @@ class Pump {
   using Sent = std::map<ShardId, u64>;  // the last message to each shard
 
   // The shards for which there are unsent messages.
-  static std::vector<ShardId> waiting(const ReadContext& state, const Sent& sent) {
+  static std::vector<ShardId> waiting(const ReadContext& state, const std::shared_ptr<const Sent>& sent) {
     std::vector<ShardId> out;
     for_each_destination(
-        state, [&sent](ShardId to) { return next_for(sent, to); },
+        state, [&sent](ShardId to) { return next_for(*sent, to); },
         [&out](ShardId to, std::string_view) { out.push_back(to); });
     return out;
   }

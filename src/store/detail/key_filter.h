@@ -26,23 +26,25 @@ class KeyFilter {
     clear_if_full();
   }
 
-  // Counts a key that the store did not have. Returns whether its family is now worth a scan.
-  bool count_miss(std::string_view key) {
-    if (key.size() <= kSuffixBytes) return false;
+  // Counts a key that the store did not have. Returns how many rows of its family are now worth a scan.
+  std::size_t count_miss(std::string_view key) {
+    if (key.size() <= kSuffixBytes) return 0;
     const u32 family = hash_of(family_of(key));
     Misses& misses = misses_[family % misses_.size()];
     if (misses.family != family) misses = {.family = family};
     // Ascending numbers share their high bytes. Gaps serve those.
     const u32 high_bytes = hash_of(key.substr(key.size() - kSuffixBytes, kSuffixBytes / 2));
-    return std::exchange(misses.high_bytes, high_bytes) != high_bytes && ++misses.count == kMissesBeforeScan;
+    if (std::exchange(misses.high_bytes, high_bytes) == high_bytes) return 0;
+    if (++misses.count != misses.scan_at || misses.count * kRowsPerMiss > kMaxScannedRows) return 0;
+    return misses.scan_at *= kRowsPerMiss;
   }
 
-  // Tracks the family of `key` if it is still small. `rows` must show the current store.
-  void learn(std::string_view key, KvIterator& rows) {
+  // Tracks the family of `key` if it has at most `max_rows`. `rows` must show the current store.
+  void learn(std::string_view key, KvIterator& rows, std::size_t max_rows) {
     const std::string_view family = family_of(key);
     std::vector<u32> found;
     for (rows.seek(family, end_of_prefix(family)); rows.valid(); rows.next()) {
-      if (found.size() == kMaxScannedRows) return;
+      if (found.size() == max_rows) return;
       found.push_back(hash_of(rows.key()));
     }
     if (!rows.status()) return;
@@ -53,8 +55,8 @@ class KeyFilter {
 
  private:
   static constexpr std::size_t kSuffixBytes = 8;
-  static constexpr u64 kMissesBeforeScan = 8;  // they cost about as much as the longest scan
-  static constexpr std::size_t kMaxScannedRows = 64;
+  static constexpr std::size_t kRowsPerMiss = 8;        // a scan of so many costs about as much as a lookup
+  static constexpr std::size_t kMaxScannedRows = 4096;  // a few milliseconds of the reactor
   static constexpr std::size_t kMeanFamilyKeys = 48;
 
   struct Hash : std::hash<std::string_view> {
@@ -62,7 +64,7 @@ class KeyFilter {
   };
   struct Misses {
     u32 family = 0, high_bytes = 0;
-    u64 count = 0;
+    std::size_t count = 0, scan_at = kRowsPerMiss;
   };
 
   static u32 hash_of(std::string_view text) { return static_cast<u32>(Hash()(text)); }

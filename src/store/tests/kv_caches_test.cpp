@@ -291,11 +291,19 @@ TEST_F(KvCachesWithNames, ASmallDirectoryFillsWithoutLookups) {
   expect_names(kRows);
 }
 
-TEST_F(KvCachesWithNames, ALargeDirectoryIsProbedOnce) {
+TEST_F(KvCachesWithNames, ALargerDirectoryIsScannedOnceItsLookupsHaveCostAsMuch) {
   put_names(0, 200);
   create_names(200, kRows);
-  EXPECT_EQ(store->iterators, 1u);
+  EXPECT_EQ(store->iterators, 2u);
+  EXPECT_EQ(store->gets, 64u);
   expect_names(kRows);
+}
+
+TEST_F(KvCachesWithNames, AHugeDirectoryIsProbedThreeTimes) {
+  put_names(0, 5000);
+  create_names(5000, 10'000);
+  EXPECT_EQ(store->iterators, 3u);
+  expect_names(10'000);
 }
 
 TEST_F(KvCachesWithNames, AFullFilterStartsOver) {

@@ -7,7 +7,6 @@
 namespace claudefs::access::fuse::detail {
 namespace {
 
-constexpr runtime::Duration kJiffyRounding = std::chrono::milliseconds(20);
 constexpr runtime::Duration kRenamerYields = std::chrono::milliseconds(20);
 constexpr runtime::Duration kUncachedAfterStall = std::chrono::seconds(60);
 
@@ -32,7 +31,7 @@ void RenamedDentries::end_rename(const std::vector<MovePtr>& moves, bool succeed
   for (const MovePtr& move : moves) {
     if (!move->invalidating) continue;
     if (const Dentry* dentry = dentries_.find(move->to)) move->inode = dentry->inode;
-    move->expires_at = env_.now() + client::kNameTrusted + kJiffyRounding;
+    move->expires_at = env_.now() + client::kNameTrusted + client::kJiffyRounding;
     guarded_[move->to] = move;
     // Newer kernels keep a directory's mode and owner across a rename, which is all that a path walk needs.
     invalidate_.attributes(move->to.parent);

@@ -17,6 +17,7 @@ constexpr runtime::Duration kSpreadInterval = 10min;
 // A directory in another shard takes as long as some 50 local creates, so small ones must not each pay that.
 constexpr u32 kInodesPerSpread = 256;
 constexpr u32 kThreadsOfJob = 3;
+constexpr runtime::Duration kJobStartsWithin = 5s;  // from one thread to the next
 // Many clients may read the tree at once, so directories with large subtrees go elsewhere much sooner.
 constexpr u32 kInodesBeforeLargeSubtrees = 1024, kLargeSubtree = 128;
 
@@ -72,17 +73,18 @@ void DelegationPolicy::on_local(const Operation& op, InodeId target) {
 // The processes of a parallel job each make a directory side by side, and fill them at once. In one shard,
 // one core would serve them all. A thread pays for this only once.
 void DelegationPolicy::before_mkdir(InodeId parent, u32 thread) {
-  is_job_directory_ = false;
+  NewThreads* const known = new_threads_.find(parent);
+  if (known != nullptr) known->spreads_next = false;
   if (thread == 0 || made_directory_.find(thread) != nullptr) return;
   made_directory_.put(thread, true, 1);
-  const u32* const before = new_threads_.find(parent);
-  const u32 threads = before == nullptr ? 1 : *before + 1;
-  new_threads_.put(parent, threads, 1);
-  is_job_directory_ = threads >= kThreadsOfJob;
+  const bool continues = known != nullptr && env_.now() - known->last_at < kJobStartsWithin;
+  const u32 threads = continues ? known->count + 1 : 1;
+  new_threads_.put(parent, {threads, env_.now(), threads >= kThreadsOfJob}, 1);
 }
 
 bool DelegationPolicy::should_spread(InodeId parent) {
-  if (std::exchange(is_job_directory_, false)) return true;
+  if (NewThreads* job = new_threads_.find(parent); job != nullptr && std::exchange(job->spreads_next, false))
+    return true;
   if (subdirectories_.find(parent) == nullptr) subdirectories_.put(parent, {0, all_created_}, 1);
   Subdirectories& siblings = *subdirectories_.find(parent);
   // Trees are unpacked depth first, so what was created since the first sibling is in their subtrees.

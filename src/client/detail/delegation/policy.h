@@ -85,6 +85,12 @@ class DelegationPolicy {
     u64 count = 0;
     u64 created_before = 0;  // `all_created_` at the first
   };
+  // The threads that have made their first directory in one parent.
+  struct NewThreads {
+    u32 count = 0;
+    runtime::Instant last_at{};
+    bool spreads_next = false;  // Linux locks the parent, so the next mkdir there is the same call
+  };
   History& history(InodeId inode);
   bool is_changed_often(InodeId inode);
   bool enters_next_directory(const DelegationMiss& miss);
@@ -93,9 +99,8 @@ class DelegationPolicy {
   Lru<InodeId, History> history_{4096};
   u64 listing_credit_ = 0;  // entries that may be listed in any directory
   std::map<ShardId, Created> created_;
-  Lru<u32, bool> made_directory_{4096};  // threads
-  Lru<InodeId, u32> new_threads_{256};   // by directory: how many threads made their first mkdir there
-  bool is_job_directory_ = false;        // the next one
+  Lru<u32, bool> made_directory_{4096};                // threads
+  Lru<InodeId, NewThreads> new_threads_{256};          // by parent
   Lru<InodeId, Subdirectories> subdirectories_{4096};  // by parent
   u64 all_created_ = 0;
   u32 spread_credit_ = 0;  // inodes created here, less the cost of directories in other shards

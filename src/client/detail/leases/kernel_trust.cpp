@@ -5,6 +5,7 @@
 
 #include "base/mutant.h"
 #include "client/detail/leases/lease_cache.h"
+#include "meta/bulk_recall.h"
 
 namespace claudefs::client {
 namespace {
@@ -13,7 +14,9 @@ using namespace std::chrono_literals;
 constexpr std::size_t kKernelNamesMax = 256;   // of one directory that can be searched; GivenNames has more
 constexpr std::size_t kNoticesTogether = 256;  // each may need a thread
 constexpr runtime::Duration kTidyNamesEvery = 10ms;
-constexpr runtime::Duration kContendedFor = 5s;
+// A recall may have to wait for a name's timeout, so that is a fraction of the time since the last recall.
+constexpr int kQuietTimePerTimeout = 5;
+constexpr runtime::Duration kContendedFor = kQuietTimePerTimeout * kNameTrusted;
 constexpr runtime::Duration kKernelForgets = 5s;
 // Limit while a request for the file waits for other clients (HeldUp). A kernel that has no locked pages
 // needs less.
@@ -33,7 +36,7 @@ runtime::Duration KernelTrust::give_attributes(const LeaseCache& leases, InodeId
   }
   for (const InodeId part : parts) {
     Given& given = given_[part];
-    given.attributes_until = common_.env.now() + valid;
+    given.attributes_until = common_.env.now() + valid + kJiffyRounding;
     if (part != inode) given.fragment_of = inode;
   }
   return valid;
@@ -47,25 +50,35 @@ runtime::Duration KernelTrust::give_name(const LeaseCache& leases, InodeId paren
   // Give only a name that our own cache confirms now. The answer may have waited, and this lease may be newer
   // than it.
   if (!leases.confirms(place, name, inode) && !CFS_MUTANT(client_gives_old_name)) return runtime::Duration(0);
-  if (is_contended(place)) return runtime::Duration(0);
-  contended_.erase(place);
-  const runtime::Duration valid = std::min(*left, kNameTrusted);
-  note_name(place, parent, name, valid);
+  const runtime::Duration valid = std::min(*left, max_name_timeout(place, inode));
+  if (valid > runtime::Duration(0)) note_name(place, parent, name, valid);
   return valid;
+}
+
+// Paths lead through subdirectories again and again. A file's name would only delay the next recall.
+runtime::Duration KernelTrust::max_name_timeout(InodeId place, InodeId inode) {
+  if (!is_contended(place)) {
+    contended_.erase(place);
+    return kNameTrusted;
+  }
+  if (!meta::may_be_directory(inode)) return runtime::Duration(0);
+  const runtime::Duration share = (common_.env.now() - contended_.at(place).since) / kQuietTimePerTimeout;
+  return std::max(share - kJiffyRounding, runtime::Duration(0));
 }
 
 bool KernelTrust::is_contended(InodeId place) const {
   const auto contended = contended_.find(place);
-  return contended != contended_.end() && contended->second > common_.env.now();
+  return contended != contended_.end() && contended->second.until > common_.env.now();
 }
 
 void KernelTrust::note_attributes(InodeId inode, runtime::Duration valid) {
   runtime::Instant& until = given_[inode].attributes_until;
-  until = std::max(until, common_.env.now() + valid);
+  until = std::max(until, common_.env.now() + valid + kJiffyRounding);
 }
 
 void KernelTrust::note_name(InodeId place, InodeId parent, const std::string& name, runtime::Duration valid) {
   const runtime::Instant now = common_.env.now();
+  valid += kJiffyRounding;
   Given& given = given_[place];
   if (place != parent) given.fragment_of = parent;
   if (given.names.size() >= kKernelNamesMax && now >= given.next_tidy) {
@@ -73,7 +86,8 @@ void KernelTrust::note_name(InodeId place, InodeId parent, const std::string& na
     given.next_tidy = now + kTidyNamesEvery;
   }
   if (given.names.size() < kKernelNamesMax) {
-    given.names[name] = now + valid;
+    runtime::Instant& until = given.names[name];
+    until = std::max(until, now + valid);
     return;
   }
   given.names_until = std::max(given.names_until, now + valid);
@@ -97,11 +111,10 @@ void KernelTrust::moved(const LeaseCache& leases, InodeId new_parent, std::strin
   const runtime::Instant now = common_.env.now();
   if (trusted_until <= now) return;
   const InodeId place = fragments_.place_of(new_parent, new_name);
-  const auto contended = contended_.find(place);
   // A lease that was granted during the rename may be newer than another client's change of the name.
   const bool is_covered = leases.may_promise_for(place) && !leases.is_crossed(place);
   // Not awaited: the invalidation needs the directory's lock, which the rename holds until it is answered.
-  if (!is_covered || (contended != contended_.end() && contended->second > now))
+  if (!is_covered || is_contended(place))
     return common_.scope.spawn(forget_name(new_parent, std::move(new_name)));
   Given& given = given_[place];
   if (place != new_parent) given.fragment_of = new_parent;
@@ -158,7 +171,7 @@ void KernelTrust::inherit(const std::vector<InodeId>& known) {
     inherited_.insert(inode);
     files_.give_pages(inode);
     given_[inode].attributes_until = now + meta::kLeaseTrusted;
-    given_[inode].names_until = given_[inode].unlisted_until = now + kNameTrusted;
+    given_[inode].names_until = given_[inode].unlisted_until = now + kNameTrusted + kJiffyRounding;
   }
   // Pages are trusted without a limit. A new leader would not know of the lease, and ask nobody.
   for (const InodeId inode : known) {
@@ -208,8 +221,10 @@ Task<void> KernelTrust::forget_names(InodeId place, bool was_used) {
   const Given& given = at == given_.end() ? kNothing : at->second;
   const runtime::Instant now = common_.env.now();
   if (was_used || !given.names.empty() || contended_.contains(place)) {
-    std::erase_if(contended_, [&](const auto& other) { return other.second <= now; });
-    contended_[place] = now + kContendedFor;
+    std::erase_if(contended_, [&](const auto& other) { return other.second.until <= now; });
+    Contention& contention = contended_[place];
+    contention.since = std::max(contention.since, now);
+    contention.until = contention.since + kContendedFor;
   }
   runtime::Instant last = std::max(now, given.names_until);
   std::vector<std::string> names;
@@ -235,8 +250,10 @@ Task<void> KernelTrust::let_names_run_out(InodeId fragment) {
   for (const meta::Fragment& each : fragments_.of(places.front())) places.push_back(each.inode);
   for (const InodeId place : places) common_.end_loan(place);
   if (std::ranges::none_of(places, [this](InodeId place) { return has_names(place); })) co_return;
-  const runtime::Instant end = common_.env.now() + kNameTrusted;
-  for (const InodeId place : places) contended_[place] = std::max(contended_[place], end + kNameTrusted);
+  const runtime::Instant end = common_.env.now() + kNameTrusted + kJiffyRounding;
+  const runtime::Instant recalled_by = end + kNameTrusted;
+  for (const InodeId place : places)
+    contended_[place] = {recalled_by, std::max(contended_[place].until, recalled_by)};
   co_await common_.env.executor().sleep_until(end);
 }
 

@@ -41,7 +41,7 @@ class KernelTrust {
   // The books of these two, for what another reactor has given from a loan.
   void note_attributes(InodeId inode, runtime::Duration valid);
   void note_name(InodeId place, InodeId parent, const std::string& name, runtime::Duration valid);
-  bool is_contended(InodeId place) const;  // then the kernel gets none of its names
+  bool is_contended(InodeId place) const;  // then only its subdirectories get a timeout, a short one
   runtime::Instant name_given_until(InodeId parent, const std::string& name) const;
   // After a rename the kernel trusts the new name as long as it trusted the old one. Records the name for a
   // recall or, if no lease covers it, starts to invalidate it.
@@ -125,10 +125,15 @@ class KernelTrust {
     runtime::Instant unlisted_until{};  // for those of them that are not in `more_names_` either
     runtime::Instant next_tidy{};       // of `names`, if they are that many
   };
+  struct Contention {
+    runtime::Instant since{};  // no name is cached before it
+    runtime::Instant until{};
+  };
   struct Questions {
     u32 open = 0;
     u64 newest = 0;  // when the newest was asked, on `clock_`
   };
+  runtime::Duration max_name_timeout(InodeId place, InodeId inode);
   Task<void> forget_content_then_set(InodeId inode, std::shared_ptr<bool> done);
   Task<void> forget_name(InodeId parent, std::string name);
   Task<void> forget_together(InodeId directory, std::span<const std::string> names, runtime::Instant limit);
@@ -138,10 +143,10 @@ class KernelTrust {
   const Fragments& fragments_;
   KernelCaches* kernel_ = nullptr;
   KernelFiles files_;
-  IdMap<InodeId, Given> given_;                    // under the lease of each inode
-  std::map<InodeId, runtime::Instant> contended_;  // directories that others change too
-  std::map<InodeId, Questions> questions_;         // not answered yet
-  std::map<InodeId, u32> held_up_;                 // number of HeldUp by file
+  IdMap<InodeId, Given> given_;              // under the lease of each inode
+  std::map<InodeId, Contention> contended_;  // directories that others change too
+  std::map<InodeId, Questions> questions_;   // not answered yet
+  std::map<InodeId, u32> held_up_;           // number of HeldUp by file
   std::set<InodeId> inherited_;
   GivenNames more_names_;
 };

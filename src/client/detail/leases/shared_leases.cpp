@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/names.h"
@@ -247,7 +248,12 @@ Task<void> SharedLeases::commit_time(LeasePtr lease) {
     const bool again = done.error().code == Errc::fenced
                            ? (co_await session_.renew(used).result()).has_value()
                            : co_await session_.may_try_again(began, done.error());
-    if (!again) break;
+    if (again) continue;
+    if (done.error().code != Errc::stale)  // else the directory or fragment is gone
+      log::warn(
+          "client", "a shared directory may show an earlier mtime than before",
+          {log::kv("directory", directory_of(lease->inode)), log::kv("error", done.error().to_string())});
+    break;
   }
   owed_.erase(owed);
   changed_.notify_all();
