@@ -4,7 +4,6 @@
 #include <linux/fuse.h>
 #include <poll.h>
 #include <sys/uio.h>
-#include <unistd.h>
 
 #include <cerrno>
 #include <cstring>
@@ -96,14 +95,9 @@ void PacketChannel::close() {
 }
 
 Task<Result<std::size_t>> PacketChannel::do_read(Shared state, MutableByteSpan into) {
-  co_await state->loop.yield();  // so that a device that is always ready starves no other task
   while (state->turn_taken && !state->closed && !state->paused) co_await state->turn_free.wait();
   if (state->closed) co_return fail(Errc::connection_lost, "the packet device is closed");
   if (state->paused) co_return fail(Errc::cancelled, "the packet device is left to another process");
-  // On a busy machine the next request is often there already. The ring would take two calls to read it.
-  if (state->loop.may_bypass_ring())
-    if (const ssize_t got = ::read(state->device.get(), into.data(), into.size()); got > 0)
-      co_return static_cast<std::size_t>(got);
   Turn turn(*state);
   for (;;) {
     const int device = state->device.get();

@@ -274,15 +274,6 @@ void UringLoop::run_ready() {
   }
 }
 
-bool UringLoop::has_completions() const {
-  const unsigned flags = std::atomic_ref(*ring_.sq.kflags).load(std::memory_order_relaxed);
-  return io_uring_cq_ready(&ring_) != 0 || (flags & IORING_SQ_TASKRUN) != 0 || mailbox_.has_items();
-}
-
-bool UringLoop::may_bypass_ring() const {
-  return polls_briefly_ && io_uring_sq_ready(&ring_) == 0 && !has_completions();
-}
-
 // To fall asleep and be woken takes longer than many waits: a program that makes one call after the other
 // sends the next request some ten microseconds after the last answer. So look for a while first. After looks
 // in vain, wait more and more often without one.
@@ -307,7 +298,8 @@ bool UringLoop::comes_at_once() {
   const bool yields = at >= crowded_until_;
   for (const std::int64_t end = at + (yields ? kLookFor : kLookBrieflyFor); at < end;) {
     for (int i = 0; i < kLooksAtOnce; ++i) {
-      if (has_completions()) {
+      const unsigned flags = std::atomic_ref(*ring_.sq.kflags).load(std::memory_order_relaxed);
+      if (io_uring_cq_ready(&ring_) != 0 || (flags & IORING_SQ_TASKRUN) != 0 || mailbox_.has_items()) {
         missed_ = 1;
         return true;
       }

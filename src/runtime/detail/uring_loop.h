@@ -113,8 +113,6 @@ class UringLoop final : public Executor {
   // Passes on what is submitted, without waiting for the end of the turn. What the kernel says to it at once
   // has been dealt with after a yield().
   void submit_now();
-  // True if this loop polls, and nothing waits for its next system call. A task may then make one instead.
-  bool may_bypass_ring() const;
 
  private:
   friend class Operation;
@@ -136,7 +134,6 @@ class UringLoop final : public Executor {
   void fire_due_timers();
   void run_ready();
   void enter();
-  bool has_completions() const;
   bool comes_at_once();
   void reap();
   void take_remote();

@@ -13,11 +13,13 @@ namespace claudefs::client {
 
 namespace {
 
-constexpr runtime::Duration kSettleEvery = std::chrono::milliseconds(4);
+// Large batches of uses are cheaper to apply, but a write's credit returns only when it is applied.
+constexpr runtime::Duration kSettleReadsEvery = std::chrono::milliseconds(16);
+constexpr runtime::Duration kSettleWritesEvery = std::chrono::milliseconds(4);
 constexpr runtime::Duration kExtendTrustEvery = std::chrono::milliseconds(250);
 // Each lent open also advances the ordinary count, so a process that takes the mount over repeats no handle.
 constexpr u64 kFirstLentHandle = u64{1} << 62;
-constexpr std::size_t kMinNamesLent = 4, kMaxNamesLent = 1024, kNamesLentGrowth = 4;
+constexpr std::size_t kMinNamesLent = 64, kMaxNamesLent = 1024, kNamesLentGrowth = 4;
 constexpr u64 kLentContentBytes = 16_MiB, kLentContentEntry = 320;
 // Parts of the limit for dirty bytes: the credit of one file, and of all.
 constexpr u64 kCreditPartOfFile = 64, kCreditPartOfAll = 4;
@@ -463,7 +465,7 @@ Task<void> Lender::watch() {
         extend_trust();
         extended = env_.now();
       }
-      co_await env_.executor().sleep(kSettleEvery);
+      co_await env_.executor().sleep(lent_for_writing_.empty() ? kSettleReadsEvery : kSettleWritesEvery);
       continue;
     }
     {
