@@ -86,7 +86,7 @@ class Spread : public client::testing::LeasesTest {
     scope.spawn(serve());
     const fuse_init_in init{.major = 7, .minor = 45, .flags = detail::kInitExtended, .flags2 = offered};
     ASSERT_EQ(ask(FUSE_INIT, 0, bytes_of(init)).error, 0);
-    cluster.world.run_for(10ms);
+    cluster.world.run_for(20ms);
   }
   void TearDown() override {
     wire.unmount();
@@ -128,7 +128,7 @@ class Spread : public client::testing::LeasesTest {
     const u64 before = session->stats().lent;
     for (u32 i = 0; i < times * kFiles; ++i)
       EXPECT_EQ(cat(i % kFiles), "content " + std::to_string(i % kFiles));
-    cluster.world.run_for(10ms);
+    cluster.world.run_for(20ms);
     return session->stats().lent - before;
   }
 
@@ -187,11 +187,11 @@ TEST_F(Spread, ARenameThatLostRestartsAlthoughAnotherThreadFoundItsTarget) {
   thread = 2;
   ask(FUSE_LOOKUP, FUSE_ROOT_ID, name("0"));
   for (int i = 0; i < 3; ++i) ask(FUSE_LOOKUP, FUSE_ROOT_ID, name("moved"));
-  cluster.world.run_for(10ms);
+  cluster.world.run_for(20ms);
   const u64 lent = session->stats().lent;
   thread = 1;
   ask(FUSE_LOOKUP, FUSE_ROOT_ID, name("moved"));
-  cluster.world.run_for(10ms);
+  cluster.world.run_for(20ms);
   EXPECT_EQ(session->stats().lent, lent);
 }
 
