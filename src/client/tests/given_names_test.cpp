@@ -20,6 +20,7 @@ struct GivenNamesTest : LeasesTest, KernelCaches {
   void forget_attributes(InodeId) override {}
   Task<void> forget_content(InodeId) override { co_return; }
   Task<void> forget_name(InodeId, std::string name) override {
+    last_notice = a.node.now();
     co_await a.node.executor().sleep(notice_takes);
     trusted.erase(name);
   }
@@ -37,6 +38,7 @@ struct GivenNamesTest : LeasesTest, KernelCaches {
 
   std::set<std::string> trusted;
   runtime::Duration notice_takes = 1ms;
+  runtime::Instant last_notice{};
 };
 
 TEST_F(GivenNamesTest, thousands_are_taken_back_before_their_time_is_over) {
@@ -83,6 +85,24 @@ TEST_F(GivenNamesTest, after_a_recall_the_timeout_of_a_subdirectory_grows_with_t
   ASSERT_FALSE(cluster.run(a, a.fs->lookup(meta::kRootInode, "absent")));
   EXPECT_EQ(a.fs->give_name(meta::kRootInode, "absent", {}), 0s);
   EXPECT_EQ(timeout_after(4s), 1s);
+}
+
+// Linux sets the timeout when the caller runs again, which would undo an earlier invalidation.
+TEST_F(GivenNamesTest, a_short_timeout_is_not_invalidated_just_after_its_reply) {
+  const InodeId sub =
+      cluster.run(b, b.fs->make_directory({.parent = meta::kRootInode, .name = "sub", .mode = 0755}))->id;
+  ASSERT_FALSE(cluster.run(a, a.fs->lookup(meta::kRootInode, "0")));
+  change_after(1);
+  cluster.world.run_for(2s);
+  size_of(a, meta::kRootInode);
+  ASSERT_TRUE(cluster.run(a, a.fs->lookup(meta::kRootInode, "sub")));
+  ASSERT_GT(a.fs->give_name(meta::kRootInode, "sub", sub), 100ms);
+  trusted.insert("sub");
+  const runtime::Instant given = a.node.now();
+  create(b, "next");
+  EXPECT_TRUE(trusted.empty());
+  EXPECT_GE(last_notice - given, 20ms);
+  EXPECT_LT(a.node.now() - given, 100ms);
 }
 
 TEST_F(GivenNamesTest, too_many_to_note_are_waited_for) {

@@ -17,6 +17,9 @@ constexpr runtime::Duration kTidyNamesEvery = 10ms;
 // A recall may have to wait for a name's timeout, so that is a fraction of the time since the last recall.
 constexpr int kQuietTimePerTimeout = 5;
 constexpr runtime::Duration kContendedFor = kQuietTimePerTimeout * kNameTrusted;
+// Linux sets a name's timeout when the caller runs again after the reply, even over an invalidation that came
+// in between. Short timeouts are renewed so often that recalls would meet that.
+constexpr runtime::Duration kCallerRunsWithin = 20ms;
 constexpr runtime::Duration kKernelForgets = 5s;
 // Limit while a request for the file waits for other clients (HeldUp). A kernel that has no locked pages
 // needs less.
@@ -51,7 +54,9 @@ runtime::Duration KernelTrust::give_name(const LeaseCache& leases, InodeId paren
   // than it.
   if (!leases.confirms(place, name, inode) && !CFS_MUTANT(client_gives_old_name)) return runtime::Duration(0);
   const runtime::Duration valid = std::min(*left, max_name_timeout(place, inode));
-  if (valid > runtime::Duration(0)) note_name(place, parent, name, valid);
+  if (valid <= runtime::Duration(0)) return valid;
+  note_name(place, parent, name, valid);
+  if (is_contended(place)) contended_.at(place).last_given = common_.env.now();
   return valid;
 }
 
@@ -215,6 +220,10 @@ Task<void> KernelTrust::forget_name(InodeId parent, std::string name) {
 // waits for us, so do not wait longer than the kernel trusts the name.
 Task<void> KernelTrust::forget_names(InodeId place, bool was_used) {
   common_.end_loan(place);
+  if (is_contended(place)) {
+    const runtime::Instant applied = contended_.at(place).last_given + kCallerRunsWithin;
+    if (common_.env.now() < applied) co_await common_.env.executor().sleep_until(applied);
+  }
   if (kernel_ == nullptr) co_return;
   const auto at = given_.find(place);
   static const Given kNothing;

@@ -128,6 +128,7 @@ class KernelTrust {
   struct Contention {
     runtime::Instant since{};  // no name is cached before it
     runtime::Instant until{};
+    runtime::Instant last_given{};  // a name with a timeout
   };
   struct Questions {
     u32 open = 0;
