@@ -18,7 +18,7 @@ TEST(Imports, overload_no_shard) {
   EXPECT_LE(report->shard_0_at_start, 6 * kClients);
   EXPECT_LE(report->shards_at_start, 8 * kClients) << "statfs asks each shard";
   EXPECT_LE(report->all(), report->calls / 4);
-  EXPECT_LE(report->busiest(), report->all() / 3);
+  EXPECT_LE(report->busiest(), report->all() / 4);
   EXPECT_GE(report->shards_used(), 8u);
 }
 

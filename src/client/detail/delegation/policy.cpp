@@ -19,7 +19,7 @@ constexpr u32 kInodesPerSpread = 256;
 constexpr u32 kThreadsOfJob = 3;
 constexpr runtime::Duration kJobStartsWithin = 5s;  // from one thread to the next
 // Many clients may read the tree at once, so directories with large subtrees go elsewhere much sooner.
-constexpr u32 kInodesBeforeLargeSubtrees = 1024, kLargeSubtree = 128;
+constexpr u32 kInodesBeforeLargeSubtrees = 512, kLargeSubtree = 128;
 
 ScanKind scan_kind_of(const Operation& op) {
   return op.is<meta::Unlink>() ? ScanKind::remove : ScanKind::modify;
@@ -94,8 +94,10 @@ bool DelegationPolicy::should_spread(InodeId parent) {
   Created& created = created_[parent.shard()];
   if (env_.now() - created.since >= kSpreadInterval) created = {0, env_.now()};
   const u32 limit = is_large ? kInodesBeforeLargeSubtrees : kInodesPerShard;
-  if (created.inodes < limit || spread_credit_ < kInodesPerSpread) return false;
-  spread_credit_ -= kInodesPerSpread;
+  // Each large subtree earns its own place, or some would stay together in the parent's shard.
+  const u32 cost = is_large ? kLargeSubtree : kInodesPerSpread;
+  if (created.inodes < limit || spread_credit_ < cost) return false;
+  spread_credit_ -= cost;
   return true;
 }
 
