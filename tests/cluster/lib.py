@@ -222,7 +222,7 @@ def read_page(port, token=None, trust=None, path="/metrics"):
 def mount_metrics(log):
     """The same of the mount that writes this log. After `mount --replace`, another mount may have taken its port."""
     with open(log) as f:
-        address = re.findall(r' mount (?:mounted|"took over the mount") .*metrics=(\S+)', f.read())[-1]
+        address = re.findall(r"(?:mounted|took over the mount).*metrics=(\S+)", f.read())[-1]
     return metrics(address.strip('"'))
 
 
