@@ -43,6 +43,10 @@ class Buffer {
   // Takes the vector's storage without copying.
   static Buffer adopt(std::vector<std::byte> bytes);
   static Buffer adopt(std::string text);
+  // Refers to bytes that stay valid as long as `owner` does.
+  static Buffer over(std::shared_ptr<void> owner, MutableByteSpan bytes) {
+    return {std::move(owner), bytes.data(), bytes.size()};
+  }
   // One byte at an address that is never mapped, for a system call that must fail when it gets there.
   static Buffer unreadable_byte() { return {nullptr, reinterpret_cast<std::byte*>(1), 1}; }
 

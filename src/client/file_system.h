@@ -36,6 +36,7 @@ class Links;
 namespace claudefs::client {
 
 class Lending;
+class RecordStore;
 class State;
 struct NameWatch;
 
@@ -77,7 +78,12 @@ struct Options {
   runtime::Duration overtaken_after{5'000'000'000};
   u64 held_names_bytes = 96_MiB;   // with names fast: memory for the entries of directories that it holds
   bool random_delegation = false;  // for tests: random choices replace the heuristics of delegation
+  // Keeps the state there, for a process that continues after a crash. May be null.
+  std::shared_ptr<RecordStore> records = nullptr;
 };
+
+// True if a dead process has left changes there that may not be durable.
+bool has_pending_changes(const RecordStore& store);
 
 // Makes the ChunkIo when the session is open.
 using ChunkIoFactory =
@@ -106,6 +112,17 @@ class FileSystem {
   // not_found if there is no such volume, with a list of those that exist; invalid_argument if Parts lacks
   // rpc or pushes.
   Task<Result<void>> start();
+  // True if start() has found the records of a dead process. Then call recover() before any other verb, but
+  // after set_kernel(). It waits until that process's changes are durable:
+  // docs/architecture/crash-recovery.md.
+  bool is_recovering() const;
+  Task<void> recover(std::vector<InodeId> kernel_has);
+  // With Options::records, a protocol serves a call in this order: earlier_call() if the call was resent, the
+  // verbs, fail_call() after an error that is reported only once, commit_records(), the reply, end_call().
+  std::optional<EarlierCall> earlier_call(CallId call);
+  void fail_call(CallId call, Errc error);
+  void commit_records();
+  void end_call(CallId call);
   // Instead of start(): goes on with the session of another process, which has called hand_over().
   Task<Result<void>> take_over(Handover from);
   // Commits all that is buffered, gives every lease back, and says what another process needs to go on with
@@ -131,11 +148,12 @@ class FileSystem {
   // The shard checks an `if_` precondition atomically with the change; it needs names=sync and level 3.
   // Errors: exists, if it does not hold.
   Task<Result<void>> unlink(InodeId parent, std::string name, Caller caller, InodeId if_inode = {},
-                            std::optional<u64> if_data_version = {});
+                            std::optional<u64> if_data_version = {}, CallId call = {});
   Task<Result<void>> remove_directory(InodeId parent, std::string name, Caller caller,
-                                      std::optional<meta::Time> if_unchanged_since = {});
+                                      std::optional<meta::Time> if_unchanged_since = {}, CallId call = {});
   Task<Result<void>> rename(RenameRequest request);
-  Task<Result<Inode>> link(InodeId inode, InodeId new_parent, std::string new_name, Caller caller);
+  Task<Result<Inode>> link(InodeId inode, InodeId new_parent, std::string new_name, Caller caller,
+                           CallId call = {});
   Task<Result<std::string>> read_link(InodeId inode);
   // Gives a file in the trash a name again. not_found: it is not in the trash (any more).
   Task<Result<Inode>> restore_file(InodeId inode, InodeId new_parent, std::string new_name, Caller caller);
@@ -176,8 +194,8 @@ class FileSystem {
   Task<Result<Buffer>> get_xattr(InodeId inode, std::string name, Caller caller = {});  // no_data: not set
   Task<Result<std::vector<std::string>>> list_xattrs(InodeId inode, Caller caller = {});
   Task<Result<void>> set_xattr(InodeId inode, std::string name, Buffer value, meta::XattrMode mode,
-                               Caller caller = {}, std::optional<Buffer> if_value = {});
-  Task<Result<void>> remove_xattr(InodeId inode, std::string name, Caller caller = {});
+                               Caller caller = {}, std::optional<Buffer> if_value = {}, CallId call = {});
+  Task<Result<void>> remove_xattr(InodeId inode, std::string name, Caller caller = {}, CallId call = {});
   // The space of the cluster, or of the tightest quota of the volume and the directories above `where`.
   Task<Result<FileSystemUsage>> usage(InodeId where = meta::kRootInode);
   // What counts for `caller` at `where`: the quotas of the volume, the caller, the caller's groups and the
@@ -199,8 +217,8 @@ class FileSystem {
   // Buffers `data` (shared, not copied). Returns when it is buffered, not when it is durable. With `append`
   // (O_APPEND) the data goes to the end of the file, wherever that is when it is committed. If a write fails,
   // its beginning may be in the file. `mapped`: the kernel writes back whole pages of a memory map.
-  Task<Result<void>> write(HandleId handle, u64 offset, Buffer data, bool append = false,
-                           bool mapped = false);
+  Task<Result<void>> write(HandleId handle, u64 offset, Buffer data, bool append = false, bool mapped = false,
+                           CallId call = {});
   // For gateways whose users share a handle: whom the change feed names for its next writes.
   void set_writer(HandleId handle, u32 uid);
   Task<Result<void>> flush(HandleId handle);  // at every close(2) of a descriptor
@@ -224,7 +242,8 @@ class FileSystem {
 
   // Directories.
   // The first read checks whether `caller` may read the directory. `keep_access_time`: as in OpenFlags.
-  Task<Result<HandleId>> open_directory(InodeId directory, Caller caller = {}, bool keep_access_time = false);
+  Task<Result<HandleId>> open_directory(InodeId directory, Caller caller = {}, bool keep_access_time = false,
+                                        CallId call = {});
   // Entries after `after_cookie` (0: from the start), without "." and "..".
   Task<Result<DirectoryPage>> read_directory(HandleId handle, u64 after_cookie, bool with_attributes);
   // The name of an entry that equals `name` except for case. The directory is read again only after another

@@ -40,6 +40,8 @@ class KernelCaches {
   virtual ~KernelCaches() = default;
   // Takes effect before later replies and catch_up(): the kernel's next use of the attributes asks us.
   virtual void forget_attributes(InodeId inode) = 0;
+  // The same for all that a dead process has given to the kernel.
+  virtual runtime::Task<void> forget_all_attributes() { co_return; }
   // Drops the pages. Dirty ones come as writes before this ends. May wait for requests under way for this
   // inode.
   virtual runtime::Task<void> forget_content(InodeId inode) = 0;

@@ -19,6 +19,7 @@ class LoanTable;
 struct Requester {
   u32 operation = 0, thread = 0, uid = 0;
   runtime::Instant began{};
+  CallId call = {};
 };
 
 // A request that was answered from a loan. Its pointers are valid during LoanUser::on_use().

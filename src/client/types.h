@@ -15,6 +15,14 @@ using meta::Caller;
 using meta::FileType;
 using meta::Inode;
 using HandleId = Strong<struct HandleIdTag, u64>;  // 0: none
+// Names a program's call. After a crash, a verb that is repeated with it has no second effect. 0: none.
+using CallId = Strong<struct CallIdTag, u64>;
+
+// What a call has done in a process that died before the reply.
+struct EarlierCall {
+  Errc error = Errc::ok;               // to be reported again
+  std::optional<u32> created_as = {};  // the uid of the inode that it made
+};
 
 // For file handles that outlive a file. Directories with the same name may get the same id again; the time of
 // birth tells them apart.
@@ -33,6 +41,7 @@ struct OpenFlags {
   Caller caller;
   bool keep_access_time = false;   // O_NOATIME: reads through this handle do not renew it
   bool defer_share_check = false;  // to FileSystem::set_share_mode
+  CallId call = {};
 };
 struct Opened {
   Inode inode;
@@ -54,6 +63,7 @@ struct AttributeChange {
   bool modified_now = false;
   HandleId handle;  // one that is open for writing gives the right to change the size
   Caller caller;
+  CallId call = {};
 };
 
 struct NewNode {
@@ -66,6 +76,7 @@ struct NewNode {
   std::string target;  // of a symbolic link
   Caller caller;
   u32 thread = 0;  // that asks for a directory, as a hint for its placement; 0: not known
+  CallId call = {};
 };
 
 struct RenameRequest {
@@ -78,6 +89,7 @@ struct RenameRequest {
   Caller caller;
   InodeId if_target{};  // see FileSystem::unlink
   std::optional<u64> if_data_version = {};
+  CallId call = {};
 };
 
 struct DirectoryEntry {
@@ -172,6 +184,7 @@ struct AllocateRequest {
   bool keep_size = false;
   u64 offset = 0;
   u64 length = 0;
+  CallId call = {};
 };
 enum class SeekTarget : u8 { data, hole };
 

@@ -37,6 +37,9 @@ Result<int> mount(const MountOptions& options);
 // Returns the errors that mount() would find before it changes anything.
 Result<void> check_mount_point(const MountOptions& options);
 
+// Queues the requests again that a dead process has read from the device. Errors: unsupported (before 6.9).
+Result<void> resend_requests(int device);
+
 // A ClaudeFS that is mounted at a directory.
 struct Mounted {
   std::string device;       // such as "0:57": the kernel's number of this file system, as long as it exists

@@ -90,6 +90,10 @@ struct SessionOptions {
   std::function<std::shared_ptr<runtime::Trace>(u32 thread, u32 uid)> begin_trace;
   // True while some programs must have all their requests traced. May be empty.
   std::function<bool()> traces_all;
+  // The store of the file system's Options. With it, a later process can continue after a crash.
+  std::shared_ptr<client::RecordStore> records;
+  // After a crash: each resent request runs alone for so long, to find one that crashes the process. 0: off.
+  runtime::Duration isolate_for{0};
 };
 
 struct SessionStats {  // totals
@@ -101,8 +105,14 @@ struct SessionStats {  // totals
   bool over_uring = false;
   bool allows_idmap = false;
   std::optional<PassthroughStats> passthrough;
-  u64 lent = 0;  // requests that further reactors have answered from loans
+  u64 lent = 0;             // requests that further reactors have answered from loans
+  bool can_resend = false;  // the kernel, for a successor
+  bool is_recovering = false;
+  bool has_resent_requests = false;  // that are not answered, other than waits for a lock
 };
+
+// True if a dead process has left these records of a mount whose requests come over io_uring.
+bool was_over_uring(const client::RecordStore& records);
 
 class FuseSession {
  public:

@@ -6,6 +6,7 @@
 #include <charconv>
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
 
 #include <fmt/format.h>
 
@@ -53,6 +54,7 @@ struct MountFlags {
   double attribute_seconds = 0;
   bool foreground = false;
   bool replace = false;
+  bool recover = false;  // then `source` is the watchdog's process ID
   bool squash_root = false;
   bool keep_removed = true;
   // Flags that mount(8) passes to its helpers.
@@ -243,6 +245,9 @@ Result<MountDaemonOptions> daemon_options(const MountFlags& options, const Mount
   out.access_times = access_times_of(settings.flags);
   TRY_ASSIGN(out.names, names_of(settings));
   TRY_ASSIGN(out.session.uring, uring_of(settings));
+  if (!settings.recovery.empty() && settings.recovery != "on" && settings.recovery != "off")
+    return fail(Errc::invalid_argument, fmt::format("-o recovery={}: give on or off", settings.recovery));
+  out.recovers = settings.recovery != "off";
   return out;
 }
 
@@ -312,6 +317,8 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
   if (!options.log_file.empty()) options.log_file = absolute_path(options.log_file);
   if (!options.pid_file.empty()) options.pid_file = absolute_path(options.pid_file);
   Daemonizer background = Daemonizer::foreground();
+  if (!daemon.recovery) daemon.logs_to_standard_error = options.foreground && options.log_file.empty();
+  if (daemon.recovery && !daemon.logs_to_standard_error && options.log_file.empty()) use_system_log();
   if (!options.foreground) {
     TRY_ASSIGN(background, Daemonizer::detach());
     if (daemon.taken) background.outlive_command();  // else Ctrl-C could unmount what programs use
@@ -320,7 +327,16 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
   }
   Result<void> outcome = prepare_process(options.log_file, options.log_level);
   // Once the old process serves again, this one must not get the recalls of their session.
-  if (outcome && daemon.taken) outcome = check_still_offered(daemon.taken->connection);
+  if (outcome && daemon.taken && !daemon.recovery) outcome = check_still_offered(daemon.taken->connection);
+  if (daemon.recovery) {
+    if (!options.pid_file.empty()) (void)write_file(options.pid_file, std::to_string(::getpid()));
+    const Result<int> device = daemon.recovery->take_device();
+    daemon.taken->device = device.value_or(-1);
+    if (!device && device.error().code != Errc::connection_lost)
+      log::error("mount",
+                 "the mount's process has died, and the mount cannot continue: unmount it, and mount again",
+                 {log::kv("why", device.error().text), log::kv("at", daemon.mount.mount_point)});
+  }
   daemon.reactors = options.network.reactors;
   daemon.pinning = options.network.pinning;
   daemon.log_file = options.log_file;
@@ -352,21 +368,16 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
   return outcome;
 }
 
-// This process goes on with a mount that another one serves, which may be of an older release.
-Result<void> replace(MountFlags options) {
-  const std::string where = absolute_path(options.mount_point.empty() ? options.source : options.mount_point);
-  TRY_ASSIGN(const access::fuse::Mounted now, access::fuse::find_mount(where));
-  TRY_ASSIGN(TakenMount taken, ask_for_mount(now, options.timeout_seconds));
+// `daemon` has the cluster's spec.
+Result<void> serve_taken(MountFlags options, MountDaemonOptions daemon, TakenMount taken) {
   MountHandover& from = taken.handover;
-  MountDaemonOptions daemon;
-  TRY_ASSIGN(daemon.spec, load_cluster_file(from.cluster_file));
   options.cluster = daemon.cluster_file = from.cluster_file;
   daemon.seeds = from.seeds;
   // The old process goes on after 30 s.
   daemon.connect_within = std::chrono::seconds(std::min(options.timeout_seconds, 20u));
   daemon.volume = from.volume;
   daemon.mount.mount_point = from.mount_point;
-  daemon.mount.flags = now.flags;
+  daemon.recovers = from.recovers;
   daemon.metrics = from.metrics;
   if (daemon.metrics.address.empty())  // an older release
     daemon.metrics.address = from.metrics_address.empty() ? "off" : from.metrics_address;
@@ -397,7 +408,45 @@ Result<void> replace(MountFlags options) {
   return serve(std::move(options), std::move(daemon));
 }
 
+// This process goes on with a mount that another one serves, which may be of an older release.
+Result<void> replace(MountFlags options) {
+  const std::string where = absolute_path(options.mount_point.empty() ? options.source : options.mount_point);
+  TRY_ASSIGN(const access::fuse::Mounted now, access::fuse::find_mount(where));
+  TRY_ASSIGN(TakenMount taken, ask_for_mount(now, options.timeout_seconds));
+  MountDaemonOptions daemon;
+  TRY_ASSIGN(daemon.spec, load_cluster_file(taken.handover.cluster_file));
+  daemon.mount.flags = now.flags;
+  return serve_taken(std::move(options), std::move(daemon), std::move(taken));
+}
+
+// The file may have a renewed certificate, but it may also be gone, or be another cluster's by now.
+Result<cluster::ClusterSpec> spec_after_crash(const std::string& file, const std::string& saved) {
+  TRY_ASSIGN(cluster::ClusterSpec spec, cluster::parse_spec(saved));
+  std::error_code unknown;
+  if (!std::filesystem::is_regular_file(file, unknown)) return spec;
+  Result<cluster::ClusterSpec> now = load_cluster_file(file);
+  return now && now->id == spec.id && (now->enrolled == nullptr) == (spec.enrolled == nullptr) ? *now : spec;
+}
+
+// This process goes on with a mount whose process has died.
+Result<void> recover(const MountFlags& given) {
+  MountDaemonOptions daemon;
+  TRY_ASSIGN(daemon.recovery, MountRecovery::succeed(std::atoi(given.source.c_str()), given.mount_point));
+  if (daemon.recovery == nullptr) return {};
+  const SavedMount& saved = daemon.recovery->saved();
+  TRY_ASSIGN(daemon.spec, spec_after_crash(saved.settings.cluster_file, saved.spec));
+  if (!saved.failover_file.empty()) {
+    daemon.failover.emplace().cluster_file = saved.failover_file;
+    TRY_ASSIGN(daemon.failover->spec, spec_after_crash(saved.failover_file, saved.failover_spec));
+  }
+  daemon.logs_to_standard_error = saved.logs_to_standard_error;
+  daemon.mount.mount_namespace = daemon.recovery->mount_namespace();
+  TakenMount taken{.number = saved.number, .handover = saved.settings};
+  return serve_taken({.foreground = true}, std::move(daemon), std::move(taken));
+}
+
 Result<void> run(MountFlags options, bool for_mount8) {
+  if (options.recover) return recover(options);
   if (options.replace && !options.failover.empty())
     return fail(Errc::invalid_argument, "--replace cannot add --failover: unmount, and mount again");
   if (options.replace && (!options.passthrough_directory.empty() || options.close_to_open))
@@ -450,6 +499,7 @@ void add_mount(Cli& cli) {
   command->add_flag(
       "--replace", options->replace,
       "with a mounted directory instead of HOST:PORT: this release serves it from now on; programs go on");
+  command->add_flag("--recover", options->recover, "for the mount's watchdog")->group("");
   command
       ->add_option("-o", options->mount_options,
                    "options as in fstab: ro, nosuid, nonempty, cluster=FILE, metrics=ADDRESS, ...")

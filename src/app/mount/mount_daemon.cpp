@@ -43,6 +43,10 @@ MetricsPage::Parts metrics_parts(Mount& mount);
 struct Mount {
   runtime::Reactor& reactor;
   MountDaemonOptions options;
+  std::shared_ptr<MountRecovery> recovery =
+      options.recovery
+          ? options.recovery
+          : MountRecovery::create(options.recovers ? "" : "the mount has the option recovery=off");
   MountTracer tracer{reactor.env()};
   std::unique_ptr<data::DiskCache> disk_cache;
   std::unique_ptr<objects::SignedGets> signed_gets;
@@ -57,12 +61,12 @@ struct Mount {
   // The kernel's number of the file system that this process serves; empty before and after that. The kernel
   // reuses the number for the next mount as soon as this one is gone.
   std::string device;
-  int fuse = -1;                       // another descriptor of the same /dev/fuse, to hand over
-  bool owns_session = !options.taken;  // else another process does, and this one must not end it
+  int fuse = -1;  // another descriptor of the same /dev/fuse, to hand over
+  bool owns_session =
+      !options.taken || options.recovery;  // else another process does, and this one must not end it
   bool hands_over = false;
   bool abandoned = false;  // by `umount --force`: writes that cannot be committed are dropped
   std::unique_ptr<MountSocket> socket;
-  std::unique_ptr<MountWatchdog> watchdog;
   runtime::Promised<Result<void>> started;
   runtime::Scope background;
   std::optional<runtime::Scope> activity_reports;
@@ -104,10 +108,9 @@ client::ClusterMount::Settings settings_of(const Mount& mount) {
   out.files.keep_removed = options.keep_removed;
   out.files.access_times = options.access_times;
   out.files.names = options.names;
-  if (options.taken) {
-    out.goes_on = options.taken->handover.files;
-    out.session_birth = options.taken->handover.birth;
-  }
+  out.files.records = mount.recovery->records(0);
+  if (options.taken) out.session_birth = options.taken->handover.birth;
+  if (options.taken && !options.recovery) out.goes_on = options.taken->handover.files;
   return out;
 }
 
@@ -117,13 +120,20 @@ void renew_certificate(Mount& mount, const std::string& cluster_file, client::Cl
                        [client](const net::Credentials& renewed) { return client->renew(renewed); }));
 }
 
-void add_standby(Mount& mount) {
+client::ClusterMount::Settings standby_settings_of(const Mount& mount) {
   const FailoverOptions& failover = *mount.options.failover;
   client::ClusterMount::Settings settings = settings_of(mount);
   settings.identity = identity_of(failover.spec, NodeId{});
   settings.seeds = addresses_of(failover.spec);
   settings.chunks.disk = nullptr;  // its chunks are encrypted with the first site's keys
-  mount.standby = std::make_unique<client::ClusterMount>(mount.reactor.env(), std::move(settings));
+  settings.files.records = mount.recovery->records(1);
+  settings.session_birth = net::Birth::none;
+  return settings;
+}
+
+void add_standby(Mount& mount) {
+  const FailoverOptions& failover = *mount.options.failover;
+  mount.standby = std::make_unique<client::ClusterMount>(mount.reactor.env(), standby_settings_of(mount));
   if (failover.spec.enrolled) renew_certificate(mount, failover.cluster_file, mount.standby.get());
   const SiteMonitor::Site first{.client = mount.client.get(), .cluster_file = mount.options.cluster_file};
   const SiteMonitor::Site second{.client = mount.standby.get(), .cluster_file = failover.cluster_file};
@@ -171,7 +181,10 @@ runtime::Task<Result<void>> detach(Mount& mount) {
 // A lazy unmount waits for open files. After a request to stop, it waits at most this long.
 runtime::Task<void> close_after(Mount& mount, runtime::Duration time) {
   co_await mount.reactor.env().executor().sleep(time);
-  mount.session->close();
+  if (mount.session)
+    mount.session->close();
+  else
+    mount.recovery->abort_connection();
 }
 
 runtime::Task<void> detach_and_close(Mount& mount) {
@@ -181,14 +194,15 @@ runtime::Task<void> detach_and_close(Mount& mount) {
     co_return;
   }
   log::warn("mount", "unmount failed", {log::kv("error", gone.error().text)});
-  mount.session->close();
+  mount.background.spawn(close_after(mount, 0s));
 }
 
 // Can be called at any time: before the cluster is found, while files are served, and while the last writes
 // are sent.
 void request_stop(Mount& mount, int signal) {
   log::info("mount", "unmounting", {log::kv("signal", signal)});
-  mount.started.set(fail(Errc::cancelled, fmt::format("ended by signal {} before it was mounted", signal)));
+  if (!mount.options.recovery)
+    mount.started.set(fail(Errc::cancelled, fmt::format("ended by signal {} before it was mounted", signal)));
   if (!mount.device.empty()) mount.unmounting.spawn(detach_and_close(mount));
 }
 
@@ -305,6 +319,19 @@ runtime::Task<Result<void>> open_metrics(Mount& mount) {
   co_return Result<void>();
 }
 
+// The dead process keeps its port until its last thread has ended, which may wait for this one's answer.
+runtime::Task<void> reopen_metrics(Mount& mount) {
+  runtime::Env& env = mount.reactor.env();
+  const runtime::Instant deadline = env.now() + 5s;
+  const std::string& wanted = mount.options.metrics.address;
+  (void)co_await open_metrics(mount).result();
+  while (wanted != "off" && mount.metrics.address() != wanted && env.now() < deadline) {
+    co_await mount.metrics.stop();
+    co_await env.executor().sleep(100ms);
+    (void)co_await mount.metrics.apply(mount.options.metrics).result();
+  }
+}
+
 // `metrics`: where the page is now.
 MountHandover describe(const MountDaemonOptions& options, const std::string& metrics) {
   MountHandover out;
@@ -334,6 +361,7 @@ MountHandover describe(const MountDaemonOptions& options, const std::string& met
   out.log_level = options.log_level;
   out.pid_file = options.pid_file;
   out.tracing = options.tracing;
+  out.recovers = options.recovers;
   return out;
 }
 
@@ -422,12 +450,23 @@ runtime::Task<void> accept_unmount(Mount& mount, AskedMount asked) {
   if (is_mounted(mount)) ::close(until_exit);
 }
 
+// A successor that has not reached the cluster yet.
+void answer_while_connecting(Mount& mount, const AskedMount& asked) {
+  mount.abandoned |= asked.question.unmount == UnmountRequest::abandon;
+  if (asked.question.hand_over)
+    return refuse_handover(asked.connection,
+                           "the mount is recovering from the death of its process: try again");
+  ::close(asked.connection);
+}
+
 void open_socket(Mount& mount) {
   Mount* at = &mount;
   mount.socket = MountSocket::open(mount.reactor.env().executor(), mount.device, [at](AskedMount asked) {
     const bool unmounts = asked.question.unmount != UnmountRequest::none;
     if (!is_mounted(*at) || ((asked.question.hand_over || unmounts) && !asked.may_take_over))
       ::close(asked.connection);
+    else if (!at->session)
+      answer_while_connecting(*at, asked);
     else if (unmounts)
       at->unmount_requests.spawn(accept_unmount(*at, std::move(asked)));
     else if (!asked.question.hand_over)
@@ -457,14 +496,30 @@ runtime::Task<void> wait_for_socket(Mount* mount) {
 }
 
 void start_watchdog(Mount& mount) {
-  Result<std::unique_ptr<MountWatchdog>> started = MountWatchdog::start(mount.device);
-  if (started)
-    mount.watchdog = std::move(*started);
-  else
-    log::warn("mount",
-              "there is no watchdog: if this process dies, programs may hang until root runs `claudefs "
-              "umount --force`",
-              {log::kv("error", started.error().text)});
+  const MountDaemonOptions& options = mount.options;
+  SavedMount saved{.settings = describe(options, mount.metrics.address()),
+                   .number = mount.device,
+                   .spec = cluster::format_spec(options.spec),
+                   .logs_to_standard_error = options.logs_to_standard_error};
+  if (options.failover) {
+    saved.failover_spec = cluster::format_spec(options.failover->spec);
+    saved.failover_file = options.failover->cluster_file;
+  }
+  // With --failover, the current client may be that of the second site.
+  const bool is_first_site = mount.client->files().options().records == mount.recovery->records(0);
+  if (is_first_site) saved.settings.birth = mount.client->rpc().birth();
+  saved.settings.allows_idmap = options.session.allow_idmap;
+  mount.recovery->save(std::move(saved));
+  mount.client->files().commit_records();
+  if (const auto records = mount.recovery->records(0); records && !is_first_site) records->commit();
+  mount.recovery->guard(mount.fuse, options.mount.mount_namespace);
+}
+
+runtime::Task<void> poll_recovery(Mount& mount) {
+  for (;;) {
+    mount.recovery->poll(mount.session->stats());
+    co_await mount.reactor.env().executor().sleep(mount.recovery->is_settled() ? 1s : 10ms);
+  }
 }
 
 // That may take two seconds, if somebody has connected and says nothing.
@@ -483,7 +538,7 @@ runtime::Task<void> hand_over(Mount& mount, int connection) {
   if (ready) {  // the other process takes both places
     co_await close_socket(mount);
     co_await mount.metrics.stop();
-    if (mount.watchdog) mount.watchdog->dismiss();
+    mount.recovery->dismiss();
   }
   bool taken = false;
   co_await mount.reactor.env().offload().run([&] {
@@ -521,6 +576,8 @@ runtime::Task<Result<void>> sync_for_umount8(Mount& mount) {
 
 void connect_session_options(Mount& mount) {
   access::fuse::SessionOptions& session = mount.options.session;
+  if (!mount.sites) session.records = mount.recovery->records(0);
+  session.isolate_for = mount.recovery->isolate_for();
   session.kernel_release = kernel_release();
   session.page_bytes = static_cast<u32>(::sysconf(_SC_PAGESIZE));
   session.kernel_checks_permissions = mount.options.mount.default_permissions;
@@ -602,15 +659,19 @@ runtime::Task<void> adapt_readahead(Mount& mount) {
 
 runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   const std::optional<TakenMount>& taken = mount.options.taken;
-  co_await open_metrics(mount);
+  const bool is_successor = mount.recovery->is_successor();
+  if (is_successor)
+    mount.background.spawn(reopen_metrics(mount));
+  else
+    co_await open_metrics(mount);
   co_await mount.tracer.export_to(mount.options.tracing, settings_of(mount).files.client_name);
-  if (taken) {
+  if (taken && !is_successor) {
     co_await say_taken(taken->connection);
     ::close(taken->connection);
     mount.owns_session = true;
   }
   const int device = taken ? taken->device : co_await access::fuse::mount(mount.options.mount);
-  mount.fuse = ::dup(device);
+  if (!is_successor) mount.fuse = ::dup(device);
   if (taken)  // another file system may be at the first mount point by now
     mount.device = taken->number;
   else if (const auto here =
@@ -620,16 +681,19 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   add_passthrough(mount);
   report_mount_activity(mount);
   create_fuse_session(mount, device);
-  if (taken) mount.session->take_over(taken->handover.kernel);
-  open_socket(mount);
-  start_watchdog(mount);
+  if (!is_successor) {
+    if (taken) mount.session->take_over(taken->handover.kernel);
+    open_socket(mount);
+    start_watchdog(mount);
+  }
+  mount.background.spawn(poll_recovery(mount));
   if (taken || co_await set_readahead(mount, kStreamReadahead))
     mount.background.spawn(adapt_readahead(mount));
-  co_await wait_for_socket(&mount);
+  if (!is_successor) co_await wait_for_socket(&mount);
   log::info("mount", taken ? "took over the mount" : "mounted",
             {log::kv("volume", mount.options.volume), log::kv("at", mount.options.mount.mount_point),
              log::kv("metrics", mount.metrics.address())});
-  if (mount.options.on_mounted && !mount.options.on_mounted()) {
+  if (!is_successor && mount.options.on_mounted && !mount.options.on_mounted()) {
     (void)co_await detach(mount).result();
     co_return fail(Errc::cancelled, "whoever asked for this mount has ended");
   }
@@ -637,17 +701,18 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   // If the device failed, the kernel still has the mount, and no process would answer its requests.
   if (!served) (void)co_await detach(mount).result();
   mount.device.clear();
-  mount.watchdog.reset();  // nobody answers any more, so a notice could wait for ever
+  if (mount.owns_session)
+    mount.recovery->abort_connection();  // nobody answers any more, so a notice could wait for ever
   co_return served;
 }
 
 runtime::Task<void> report_pending_writes(Mount& mount) {
   for (runtime::Duration delay = 3s;; delay = 60s) {
     co_await mount.reactor.env().executor().sleep(delay);
-    log::warn(
-        "mount",
-        "unmounted, but writes are not durable yet: this process stays until they are; SIGKILL discards them",
-        {log::kv("pid", ::getpid()), log::kv("at", mount.options.mount.mount_point)});
+    log::warn("mount",
+              "unmounted, but writes are not durable yet: this process stays until they are; to discard "
+              "them, kill it and its watchdog",
+              {log::kv("pid", ::getpid()), log::kv("at", mount.options.mount.mount_point)});
   }
 }
 
@@ -679,6 +744,100 @@ runtime::Task<void> stop_standby(Mount& mount) {
   stopping.spawn(stop_standby_client(mount, &done));
   (void)co_await done.wait_until(env.now() + 2s);
 }
+// Errors: cancelled (nothing is left to do, or the user has given up), and those that waiting cannot mend.
+runtime::Task<Result<void>> reconnect(Mount& mount, client::ClusterMount* client) {
+  runtime::Env& env = mount.reactor.env();
+  const runtime::Instant began = env.now();
+  for (;;) {
+    Result<void> started = co_await client->start().result();
+    if (started) co_return started;
+    const Errc code = started.error().code;
+    if (code == Errc::wrong_cluster || code == Errc::not_found || code == Errc::stale) co_return started;
+    // Programs would get errors from a mount that nodes refuse, too.
+    if (code == Errc::access_denied && env.now() - began > 30s) mount.recovery->abort_connection();
+    co_await env.executor().sleep(200ms);
+  }
+}
+
+runtime::Task<void> set_reconnected(Mount& mount, client::ClusterMount* client,
+                                    runtime::Promised<Result<void>>* to) {
+  to->set(co_await reconnect(mount, client).result());
+}
+
+runtime::Task<Result<void>> wait_for_cluster(Mount& mount, client::ClusterMount* client) {
+  runtime::Env& env = mount.reactor.env();
+  runtime::Promised<Result<void>> done(env.executor());
+  runtime::Scope connecting(env.executor());
+  connecting.spawn(set_reconnected(mount, client, &done));
+  for (unsigned round = 1;; ++round) {
+    if (std::optional<Result<void>> outcome = co_await done.wait_until(env.now() + 250ms)) co_return *outcome;
+    mount.recovery->note_progress();  // whatever kills this process now is not its own work
+    if (mount.abandoned || (!is_mounted(mount) && !mount.recovery->has_pending_changes()))
+      co_return fail(Errc::cancelled, "it was unmounted before the cluster answered");
+    if (round % 240 == 12)
+      log::warn("mount", "the mount's process had died, and this one waits for the cluster",
+                {log::kv("pid", ::getpid()), log::kv("at", mount.options.mount.mount_point)});
+  }
+}
+
+runtime::Task<void> recover_without_kernel(client::ClusterMount* client, runtime::Event* done) {
+  if (client->files().is_recovering()) co_await client->files().recover({});
+  done->set();
+}
+
+// For a mount that cannot continue. Also gives back the locks and leases of its session.
+runtime::Task<Result<void>> commit_what_is_left(Mount& mount, client::ClusterMount* client,
+                                                bool is_connected) {
+  runtime::Env& env = mount.reactor.env();
+  if (!is_connected) co_await wait_for_cluster(mount, client);
+  runtime::Event recovered(env.executor());
+  runtime::Scope recovering(env.executor());
+  recovering.spawn(recover_without_kernel(client, &recovered));
+  while (!co_await recovered.wait_until(env.now() + kLastPatience))
+    if (mount.abandoned || !mount.recovery->has_pending_changes())
+      co_return fail(Errc::cancelled, "it was unmounted before the cluster answered");
+  co_await sync_until_durable(env, client->files(), &mount.abandoned);
+  co_return co_await client->stop().result();
+}
+
+runtime::Task<Result<void>> end_after_crash(Mount& mount, bool is_connected) {
+  mount.recovery->abort_connection();
+  if (const int device = mount.options.taken->device; device >= 0) ::close(device);
+  if (mount.fuse >= 0) ::close(std::exchange(mount.fuse, -1));
+  mount.device.clear();
+  std::vector<runtime::Task<Result<void>>> sites;
+  const auto is_used = [&](unsigned site) {
+    return !mount.recovery->records(site)->found(client::RecordKind::session).empty();
+  };
+  if (is_connected || is_used(0))
+    sites.push_back(commit_what_is_left(mount, mount.client.get(), is_connected));
+  if (mount.options.failover && is_used(1)) {
+    mount.standby = std::make_unique<client::ClusterMount>(mount.reactor.env(), standby_settings_of(mount));
+    sites.push_back(commit_what_is_left(mount, mount.standby.get(), false));
+  }
+  for (const Result<void>& done :
+       co_await runtime::join_all(mount.reactor.env().executor(), std::move(sites)))
+    if (!done && mount.recovery->has_pending_changes()) co_return done;
+  if (mount.recovery->has_pending_changes())
+    log::info("mount", "the changes of the dead process are durable");
+  co_return Result<void>();
+}
+
+// Returns true if this process is to serve the mount.
+runtime::Task<Result<bool>> succeed_dead_process(Mount& mount) {
+  const TakenMount& taken = *mount.options.taken;
+  if (taken.device >= 0) {
+    mount.device = taken.number;
+    mount.fuse = ::dup(taken.device);
+    open_socket(mount);
+    co_await wait_for_cluster(mount, mount.client.get());
+    if (is_mounted(mount) && mount.client->files().is_recovering()) co_return true;
+    if (is_mounted(mount)) log::error("mount", "the state of the dead process is damaged: the mount ends");
+  }
+  co_await end_after_crash(mount, taken.device >= 0);
+  co_return false;
+}
+
 }  // namespace
 
 runtime::Task<Result<void>> serve_mount(runtime::Reactor& reactor, MountDaemonOptions options) {
@@ -688,9 +847,24 @@ runtime::Task<Result<void>> serve_mount(runtime::Reactor& reactor, MountDaemonOp
   mount.client = std::make_unique<client::ClusterMount>(reactor.env(), settings_of(mount));
   Mount* at = &mount;
   if (mount.options.spec.enrolled) renew_certificate(mount, mount.options.cluster_file, mount.client.get());
-  if (mount.options.failover) add_standby(mount);
+  if (mount.options.failover && !mount.options.recovery) add_standby(mount);
   reactor.on_signal([at](int signal) { request_stop(*at, signal); });
-  Result<void> outcome = co_await find_cluster(mount).result();
+  if (mount.options.recovery) {
+    const Result<bool> serves = co_await succeed_dead_process(mount).result();
+    if (!serves && mount.recovery->has_pending_changes())
+      log::error("mount", "some writes could not be written back",
+                 {log::kv("error", serves.error().to_string())});
+    if (!serves.value_or(false)) {
+      mount.recovery->abort_connection();
+      co_await close_socket(mount);
+      reactor.on_signal(nullptr);
+      co_await mount.unmounting.join();
+      log::info("mount", "ended", {log::kv("at", mount.options.mount.mount_point)});
+      co_return serves ? Result<void>() : fail(serves.error());
+    }
+  }
+  Result<void> outcome;
+  if (!mount.options.recovery) outcome = co_await find_cluster(mount).result();
   const bool is_down =
       !outcome && (outcome.error().code == Errc::unavailable || outcome.error().code == Errc::timed_out);
   if (is_down && mount.sites && mount.sites->begin_at_second()) {

@@ -11,6 +11,7 @@
 #include "access/fuse/session.h"
 #include "app/mount/cache_directory.h"
 #include "app/mount/handover.h"
+#include "app/mount/mount_recovery.h"
 #include "client/file_system.h"
 #include "cluster/spec.h"
 #include "runtime/reactor.h"
@@ -49,6 +50,11 @@ struct MountDaemonOptions {
   trace::ExportOptions tracing;
   std::string log_file, log_level, pid_file;  // for a process that takes the mount over
   std::optional<TakenMount> taken;            // from another process, instead of a new mount
+  bool recovers = true;
+  bool logs_to_standard_error = false;
+  // Set in the successor of a dead process. Then `taken` has no connection, and no device if the mount
+  // cannot continue: it only commits the pending changes.
+  std::shared_ptr<MountRecovery> recovery;
   // Returns false if the process that asked for the mount is gone, so the mount must go too.
   std::function<bool()> on_mounted;
 };

@@ -101,6 +101,7 @@ const Setting kSettings[] = {
     {"no_trash", [](MountSettings& s, const std::string&) { s.keep_removed = false; }},
     {"names", [](MountSettings& s, const std::string& value) { s.names = value; }},
     {"uring", [](MountSettings& s, const std::string& value) { s.uring = value; }},
+    {"recovery", [](MountSettings& s, const std::string& value) { s.recovery = value; }},
     {"fsname", [](MountSettings& s, const std::string& value) { s.shown_source = value; }},
     {"cluster", [](MountSettings& s, const std::string& value) { s.cluster = value; }},
     {"failover", [](MountSettings& s, const std::string& value) { s.failover = value; }},
@@ -201,7 +202,7 @@ Result<void> apply_mount_option(MountSettings& settings, const std::string& text
               fmt::format("-o {}: unknown; known are those of mount(8), nonempty, root_squash, no_trash, "
                           "close-to-open, kernel-tls, passthrough-dir=, passthrough-size=, "
                           "no_idmap, kernel_writeback, uring=, cluster=, metrics=, cache=, dirty=, "
-                          "transport=, rdma-provider=, rdma-encryption=, names=, max_read=, "
+                          "transport=, rdma-provider=, rdma-encryption=, names=, recovery=, max_read=, "
                           "attribute-cache=, attr_timeout=, entry_timeout=, "
                           "reactors=, cpus=, numa-nodes=, "
                           "cache-dir=, cache-size=, log-file=, failover=, failover-after=",

@@ -34,8 +34,9 @@ struct MountSettings {
   std::string attribute_seconds;
   std::optional<std::string> passthrough_directory, passthrough_size;
   std::optional<std::string> failover, failover_after;
-  std::string names;  // names=
-  std::string uring;  // uring=
+  std::string names;     // names=
+  std::string uring;     // uring=
+  std::string recovery;  // recovery=
 
   std::vector<std::string> warnings;  // about options that have no effect here, if that may surprise
 };

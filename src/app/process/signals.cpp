@@ -24,6 +24,7 @@ constexpr int kOthers[] = {SIGHUP,  SIGUSR1, SIGUSR2,   SIGALRM, SIGVTALRM, SIGP
                            SIGPOLL, SIGPWR,  SIGSTKFLT, SIGXCPU, SIGXFSZ};
 
 std::atomic<int> hangup_count{-1};  // an eventfd, once somebody watches
+std::atomic<std::atomic<int>*> fault_place{nullptr};
 
 void handle(int number, void (*handler)(int)) {
   struct sigaction action{};
@@ -75,6 +76,7 @@ void end(int number) {
 // looks at the limit, it waits for all threads, which may hang (mount_watchdog.h).
 void crash(int number) {
   ::prctl(PR_SET_DUMPABLE, 0);
+  if (std::atomic<int>* const place = fault_place.load()) *place = number;
   say(log::Level::error, "ended by a fault of this program: please report it", number);
   ::signal(number, SIG_DFL);
   ::raise(number);
@@ -104,6 +106,8 @@ void ignore_other_signals() {
   ::signal(SIGPIPE, SIG_IGN);
   handle_others(SIG_IGN);
 }
+
+void note_faults_in(std::atomic<int>* place) { fault_place = place; }
 
 int watch_hangups() {
   if (hangup_count.load() < 0) hangup_count.store(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));

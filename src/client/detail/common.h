@@ -1,6 +1,7 @@
 // What every part of the client works with.
 #pragma once
 
+#include "client/detail/recovery/recorder.h"
 #include "client/file_system.h"
 #include "runtime/scope.h"
 #include "runtime/sync.h"
@@ -17,6 +18,7 @@ struct Common {
   runtime::Event& stopping;  // set when the file system ends
   runtime::Scope& scope;     // for work in the background
   Lender* lender = nullptr;  // null in tests of single parts
+  Recorder& recorder = Recorder::none();
   // Call it before you change anything that a loan of the inode relies on: Lender::end_loan.
   void end_loan(InodeId inode) const;
 };

@@ -10,7 +10,7 @@ State::State(FileSystem::Parts parts, Options given)
       options(std::move(given)),
       stopping(env.executor()),
       lender(env, *this, std::move(parts.links)),
-      common{env, options, stopping, scope, &lender},
+      common{env, options, stopping, scope, &lender, recorder},
       lease_clock(env.executor()),
       leaders(env),
       kernel(common, lease_clock, fragments),
@@ -31,9 +31,10 @@ State::State(FileSystem::Parts parts, Options given)
       gate(env, parts.router, nullptr),
       prefetch(common, scans, session, leases, files, held, reader, listings, names, gate),
       write_back(common, session, files, leases, leaders, kernel, write_leases, held, allowances),
-      lease_session(common, parts.rpc, parts.pushes, session, leases, lease_clock, leaders, files, shared),
+      lease_session(common, parts.rpc, parts.pushes, session, leases, lease_clock, leaders, files, shared,
+                    inherited),
       recalls(common, parts.pushes, session, leases, lease_clock, kernel, files, purge_guard, write_leases,
-              write_back, held, promises, shared),
+              write_back, held, promises, shared, inherited),
       replayer(
           common, session, names,
           {std::bind_front(&State::report_conflict, this), std::bind_front(&State::report_lost_locks, this),
@@ -50,7 +51,9 @@ State::State(FileSystem::Parts parts, Options given)
 }
 
 void State::start_replay(SessionId expired) {
-  Replayer::Expired left{expired, leaders.attached(), held.take_all()};
+  Replayer::Expired left{
+      .session = expired, .shards = leaders.attached(), .records = recorder.take_pending()};
+  left.pending = held.take_all(left.records);
   files.take_buffers(expired, left.pending);
   for (const auto& [number, handle] : files.handles()) {
     if (!handle.lock_owners.empty()) left.locked.push_back(handle.file->id());
@@ -75,9 +78,11 @@ void State::report_conflict(InodeId inode, const Error& error) {
   if (file != nullptr && file->handles != 0) held.loss_is_known(inode);
   files.pages().forget(inode);
   for (auto& [number, handle] : files.handles()) handle.conflicted |= handle.file == file;
+  if (file != nullptr) recorder.all_handles_changed();
 }
 
 void State::report_lost_locks(InodeId file) {
+  recorder.all_handles_changed();
   for (auto& [number, handle] : files.handles()) handle.locks_lost |= handle.file->id() == file;
   const FilePtr locked = files.find(file);
   if (locked == nullptr || locked->handles == 0 || !locked->name) return;

@@ -14,6 +14,7 @@
 #include "client/detail/names/open_directories.h"
 #include "client/detail/prefetch/prefetcher.h"
 #include "client/detail/read/reader.h"
+#include "client/detail/recovery/recovery.h"
 #include "client/detail/replay/replayer.h"
 #include "client/detail/snapshots/views.h"
 #include "client/detail/write/chunk_store.h"
@@ -29,6 +30,11 @@ class State {
     if (auto name = names.last_link_of(file.id())) file.name = std::move(name);
   }
 
+  HandleId open_handle(const Inode& inode, OpenFlags flags);  // a repeated call gets its earlier one
+  void pin_snapshot_id(InodeId id);
+  void note_removed(const Inode& directory);
+  void start_background_work();
+
   Task<Result<void>> flush_files();  // returns the first error
   // Returns the attributes for a reply. `reply_must_apply`: KernelFiles::must_apply().
   Task<Inode> update_kernel(FilePtr file, bool reply_must_apply = false);
@@ -37,7 +43,9 @@ class State {
   net::Client* rpc;
   Options options;
   runtime::Event stopping;
-  Lender lender;  // the exception: all parts end loans, and it uses all
+  Recorder recorder{this, options.records};  // the two exceptions: all parts call them, and they use all
+  Lender lender;
+  InheritedLeases inherited{env.executor()};
   Common common;
   LeaseClock lease_clock;
   ShardLeaders leaders;
@@ -67,6 +75,7 @@ class State {
   LeaseSession lease_session;
   Recalls recalls;
   Replayer replayer;
+  Recovery recovery{*this, env.executor()};
   Lru<InodeId, std::shared_ptr<CaseIndex>> case_indexes{4'000'000};  // the cost is CaseIndex::max_names()
   std::optional<FileSystemUsage> known_usage;
   runtime::Instant usage_at{};

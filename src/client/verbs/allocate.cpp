@@ -16,7 +16,8 @@ constexpr u64 kAskForRoomFrom = 64_MiB;
 // written meanwhile are committed after it.
 Task<Result<void>> change_range(State& state, HandleId handle, FilePtr file,
                                 std::optional<meta::CommitWrite::Range> punch,
-                                std::optional<u64> size_at_least) {
+                                std::optional<u64> size_at_least, CallId call) {
+  if (state.recovery.effect_of(call, meta::CommitWrite::kKind) != nullptr) co_return Result<void>();
   const LeaseCache::Use use = co_await state.write_leases.get(file->id());
   auto lock = co_await state.write_back.lock_for_change(file);
   // Appended bytes belong before the new end. Other bytes may stay here, so that a stream remains one.
@@ -32,7 +33,7 @@ Task<Result<void>> change_range(State& state, HandleId handle, FilePtr file,
   meta::InodeReply reply;
   {
     const LeaseCache::OwnChange change(state.leases, file->id());
-    const StoreAgain checked{.precondition = state.files.may_change(handle)};
+    const StoreAgain checked{.precondition = state.files.may_change(handle), .call = call};
     reply = co_await state.session.command(file->id().shard(), std::move(commit), false, checked);
   }
   if (punch && CFS_MUTANT(client_hole_swallows_writes)) file->dirty.erase(punch->offset, punch->length);
@@ -77,10 +78,10 @@ Task<Result<void>> FileSystem::allocate(HandleId handle, AllocateRequest request
   // changes.
   if (request.mode == AllocateMode::allocate) co_await check_room(*this, before, request.length);
   if (request.mode != AllocateMode::allocate)
-    co_await change_range(state, handle, file, meta::CommitWrite::Range{request.offset, request.length},
-                          size);
+    co_await change_range(state, handle, file, meta::CommitWrite::Range{request.offset, request.length}, size,
+                          request.call);
   else if (!request.keep_size && before.size < end)
-    co_await change_range(state, handle, file, std::nullopt, size);
+    co_await change_range(state, handle, file, std::nullopt, size, request.call);
   kernel.note_gap(file->id(), size.value_or(0), before.size);
   kernel.note_write(file->id(), size.value_or(0));
   co_return Result<void>();

@@ -109,7 +109,7 @@ Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool wit
   if (found == state.directories.handles.end())
     co_return fail(Errc::stale, "the directory handle was released");
   DirectoryHandle& directory = found->second;
-  directory.opener.reset();
+  if (std::exchange(directory.opener, std::nullopt)) state.recorder.handle_changed(handle);
   directory.page.clear();
   directory.page_after = after;
   directory.page_place = place;
@@ -153,7 +153,10 @@ std::optional<std::vector<DirectoryEntry>> rest_of(const DirectoryHandle& direct
 
 }  // namespace
 
-Task<Result<HandleId>> FileSystem::open_directory(InodeId directory, Caller caller, bool keep_access_time) {
+Task<Result<HandleId>> FileSystem::open_directory(InodeId directory, Caller caller, bool keep_access_time,
+                                                  CallId call) {
+  if (const HandleId earlier = state_->recovery.take_handle(call, directory); earlier != HandleId{})
+    co_return earlier;
   // tar fails if a directory's times differ before and after it has read it. The listing reports any error.
   const auto may_be_shared = [this](InodeId place) { return state_->shared.may_be_shared(place); };
   if (may_be_shared(directory) ||
@@ -163,9 +166,11 @@ Task<Result<HandleId>> FileSystem::open_directory(InodeId directory, Caller call
   const HandleId handle = state_->files.next_handle();
   DirectoryHandle opened;
   opened.inode = directory;
+  opened.call = call;
   opened.keep_access_time = keep_access_time;
   opened.opener = state_->session.known_as(std::move(caller));
   state_->directories.handles.emplace(handle, std::move(opened));
+  state_->recorder.handle_changed(handle);
   co_return handle;
 }
 
@@ -209,6 +214,9 @@ Task<Result<void>> FileSystem::fsync_directory(HandleId handle) {
   co_return co_await state_->held.flush(directory).result();
 }
 
-void FileSystem::release_directory(HandleId handle) { state_->directories.handles.erase(handle); }
+void FileSystem::release_directory(HandleId handle) {
+  state_->directories.handles.erase(handle);
+  state_->recorder.erase(RecordKind::handle, handle.value);
+}
 
 }  // namespace claudefs::client

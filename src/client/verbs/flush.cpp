@@ -33,7 +33,10 @@ Task<Result<void>> FileSystem::flush(HandleId handle) {
 Task<Result<void>> FileSystem::flush_inherited(HandleId handle) {
   const Result<void> flushed = co_await flush(handle).result();
   Handle* const found = co_await state_->files.find_handle(handle);
-  if (!flushed && found->flags.write && !is_retried(flushed.error())) found->close_failure = flushed.error();
+  if (!flushed && found->flags.write && !is_retried(flushed.error())) {
+    found->close_failure = flushed.error();
+    state_->recorder.handle_changed(handle);
+  }
   if (found->close_failure) co_return fail(*found->close_failure);
   co_return flushed;
 }
@@ -46,8 +49,9 @@ Task<Result<void>> FileSystem::fsync(HandleId handle) {
   Result<void> failure = state_->files.take_failure(handle);
   if (!failure) co_return failure;
   Handle* const found = co_await state_->files.find_handle(handle);
-  if (found->close_failure) co_return fail(*std::exchange(found->close_failure, std::nullopt));
-  co_return flushed;
+  if (!found->close_failure) co_return flushed;
+  state_->recorder.handle_changed(handle);
+  co_return fail(*std::exchange(found->close_failure, std::nullopt));
 }
 
 Task<Result<void>> State::flush_files() {

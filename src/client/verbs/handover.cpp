@@ -105,7 +105,8 @@ void FileSystem::take_back() { state_->session.go_on(); }
 
 Task<Result<void>> FileSystem::adopt_files(Handover from) {
   State& state = *state_;
-  state.snapshot_ids.adopt(std::move(from.snapshot_ids));
+  state.snapshot_ids.adopt(from.snapshot_ids);
+  for (const auto& [id, inode] : from.snapshot_ids) state.pin_snapshot_id(id);
   std::map<InodeId, Inode> known;
   std::vector<InodeId> wanted;
   for (const Handover::File& file : from.files)
@@ -127,22 +128,19 @@ Task<Result<void>> FileSystem::adopt_files(Handover from) {
     flags.past_cache = std::ranges::binary_search(from.past_cache, file.handle);
     flags.keep_access_time = std::ranges::binary_search(from.keep_access_time, file.handle);
     Handle& handle = state.files.adopt_handle(file.handle, known[file.inode], flags);
-    handle.locks_lost = file.locks_lost;
-    handle.file->was_locked |= file.locks_lost || !file.locks.empty();
+    adopt_locks(file, handle);
     if (const auto name = from.names.find(file.inode); name != from.names.end())
       handle.file->name = NameInDirectory{name->second.directory, name->second.name};
     handle.writer.reset();
-    for (const Handover::LockOwner& lock : file.locks)
-      note_lock_owner(file.handle, handle, lock.owner, lock.flock);
-    handle.file->locks.taken |= !file.locks.empty();
     handle.file->unlinked = known[file.inode].nlink == 0;
   }
   for (const Handover::Directory& directory : from.directories) {
     DirectoryHandle& handle = state.directories.handles[directory.handle];
     handle.inode = directory.inode;
+    state.recorder.handle_changed(directory.handle);
     handle.keep_access_time = std::ranges::binary_search(from.keep_access_time, directory.handle);
   }
-  for (const Inode& inode : from.removed) state.directories.note_removed(inode);
+  for (const Inode& inode : from.removed) state.note_removed(inode);
   state.files.continue_handles(from.last_handle);
   state.kernel.inherit(from.kernel_knows);
   state.purge_guard.tell_all();

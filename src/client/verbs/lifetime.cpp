@@ -19,14 +19,20 @@ Task<Result<void>> FileSystem::begin(std::optional<Handover> from) {
   if (!state.lease_session.has_connection())
     co_return fail(Errc::invalid_argument, "FileSystem::Parts needs rpc and pushes; ClusterMount has both");
   state.scope.spawn(state.session.watch_outage());
+  if (state.recorder && !state.recorder.store().found(RecordKind::session).empty())
+    co_return co_await state.recovery.begin().result();
   co_await (from ? state.session.resume(*from) : state.session.open());
   if (from) co_await adopt_files(std::move(*from));
-  state.scope.spawn(state.purge_guard.tell_all_now_and_then());
-  state.scope.spawn(state.read_times.tell_now_and_then(&state.files));
-  state.scope.spawn(state.lease_session.keep_alive());
-  state.scope.spawn(detach_idle_shards(&state));
+  state.start_background_work();
   co_await state.lease_session.first_answer();
   co_return Result<void>();
+}
+
+void State::start_background_work() {
+  scope.spawn(purge_guard.tell_all_now_and_then());
+  scope.spawn(read_times.tell_now_and_then(&files));
+  scope.spawn(lease_session.keep_alive());
+  scope.spawn(detach_idle_shards(this));
 }
 
 Task<Result<void>> FileSystem::stop() {
@@ -52,6 +58,8 @@ std::size_t FileSystem::open_files() const { return state_->files.handles().size
 void FileSystem::forget(InodeId inode) {
   state_->lender.end_loan(inode);
   if (is_in_snapshot(inode)) state_->snapshot_ids.unpin(inode);
+  state_->recorder.erase(RecordKind::snapshot_id, inode.value);
+  state_->recorder.erase(RecordKind::removed_directory, inode.value);
   state_->files.pages().forget(inode);
   state_->directories.removed.erase(inode);
   state_->leases.forget(inode);
@@ -62,7 +70,7 @@ void FileSystem::share_directories() { state_->shared.enable(); }
 
 runtime::Duration FileSystem::give_attributes(InodeId inode) {
   if (is_in_snapshot(inode)) {
-    state_->snapshot_ids.pin(inode);
+    state_->pin_snapshot_id(inode);
     return kSnapshotCacheTime;
   }
   return state_->kernel.give_attributes(state_->leases, inode);

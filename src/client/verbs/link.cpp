@@ -3,7 +3,10 @@
 
 namespace claudefs::client {
 
-Task<Result<Inode>> FileSystem::link(InodeId inode, InodeId new_parent, std::string new_name, Caller caller) {
+Task<Result<Inode>> FileSystem::link(InodeId inode, InodeId new_parent, std::string new_name, Caller caller,
+                                     CallId call) {
+  if (state_->recovery.effect_of(call, meta::Link::kKind) != nullptr)
+    co_return co_await get_attributes(inode);
   const auto timer = co_await state_->gate.admit();
   if (new_name.size() > meta::kNameMax) co_return fail(Errc::name_too_long, "a name has at most 255 bytes");
   const Promises::Change alone = co_await state_->promises.change(inode);
@@ -20,7 +23,7 @@ Task<Result<Inode>> FileSystem::link(InodeId inode, InodeId new_parent, std::str
   Names::Placed<meta::InodeReply> done;
   {
     const LeaseCache::OwnChange target(state_->leases, inode);
-    done = co_await state_->names.change(std::move(link), &meta::Link::new_parent, new_name);
+    done = co_await state_->names.change(std::move(link), &meta::Link::new_parent, new_name, call);
   }
   const meta::InodeReply& reply = *done.reply;
   state_->leases.now_unknown(done.place, new_name);

@@ -43,6 +43,7 @@ Task<Result<std::vector<meta::FileLock>>> try_lock(State& state, HandleId handle
   const SessionId session = state.session.id();
   // Note the owner before the request: a lock whose answer is lost must be released too.
   note_lock_owner(handle, *found, lock.owner, lock.flock);
+  state.recorder.handle_changed(handle);
   const StoreAgain checked{.precondition = state.files.may_change(handle)};
   meta::SetLockReply reply =
       co_await state.session.command(file->id().shard(), std::move(set), false, checked);
@@ -190,9 +191,16 @@ Task<Result<void>> FileSystem::unlock_all(HandleId handle, u64 owner) {
   for (auto at = through.lower_bound({owner, HandleId{}}); at != through.end() && at->first == owner;) {
     if (const Result<Handle*> other = state.files.find_handle(at->second))
       any |= (*other)->lock_owners.erase({owner, false}) != 0;
+    state.recorder.handle_changed(at->second);
     at = through.erase(at);
   }
-  if (any) co_await release_lock(&state.session, file, owner, false);
+  if (!any) co_return Result<void>();
+  state.files.handles().at(handle).unlocking.emplace(owner, false);
+  state.recorder.handle_changed(handle);
+  co_await release_lock(&state.session, file, owner, false);
+  if (const Result<Handle*> found = state.files.find_handle(handle))
+    (*found)->unlocking.erase({owner, false});
+  state.recorder.handle_changed(handle);
   co_return Result<void>();
 }
 

@@ -4,6 +4,8 @@
 namespace claudefs::client {
 
 Task<Result<Inode>> FileSystem::make_directory(NewNode node) {
+  if (const SavedResult* earlier = state_->recovery.effect_of(node.call, meta::MakeDirectory::kKind))
+    co_return co_await state_->recovery.inode_of(this, earlier);
   const auto timer = co_await state_->gate.admit();
   if (node.name.size() > meta::kNameMax) co_return fail(Errc::name_too_long, "a name has at most 255 bytes");
   meta::MakeDirectory make;
@@ -18,7 +20,8 @@ Task<Result<Inode>> FileSystem::make_directory(NewNode node) {
       meta::directory_id(make.parent, make.name, make.first_attempt, state_->session.router().shard_count())))
     ++make.first_attempt;
   state_->held.before_mkdir(node.parent, node.thread);
-  auto done = co_await state_->names.change(std::move(make), &meta::MakeDirectory::parent, node.name);
+  auto done =
+      co_await state_->names.change(std::move(make), &meta::MakeDirectory::parent, node.name, node.call);
   state_->leases.now_named(done.place, node.name, done.reply->inode.id);
   co_return std::move(done.reply->inode);
 }

@@ -14,6 +14,7 @@ Task<Result<Inode>> truncate(FileSystem& fs, InodeId inode, OpenFlags flags) {
   change.size = 0;
   change.clear_set_id = flags.clear_set_id;
   change.caller = flags.caller;
+  change.call = flags.call;
   return fs.set_attributes(inode, std::move(change));
 }
 
@@ -122,7 +123,7 @@ Task<Result<Opened>> FileSystem::open_unaudited(InodeId inode, OpenFlags flags) 
   if (flags.write)
     if (const auto name = state.names.last_link_of(inode)) co_await state.held.check_companion(*name);
   Opened opened;
-  opened.handle = state.files.add_handle(reply.inode, flags);
+  opened.handle = state.open_handle(reply.inode, flags);
   const FilePtr file = co_await state.files.file_of(opened.handle);
   if (flags.write) state.note_name(*file);
   const u64 version = file->attributes.data_version;

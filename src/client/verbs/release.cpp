@@ -13,6 +13,7 @@ Task<Result<void>> FileSystem::release(HandleId handle) {
   Handle* const found = co_await state.files.find_handle(handle);
   const FilePtr file = found->file;
   state.purge_guard.begin_close(file->id());
+  found->unlocking.insert(found->lock_owners.begin(), found->lock_owners.end());
   co_await release_locks(&state.session, file, take_lock_owners(handle, *found));
   // At the last use of an unlinked file: nobody will ever read the bytes that are not written yet.
   const bool last = file->handles == 1 && file->is_lost_at_close();

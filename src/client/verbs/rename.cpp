@@ -18,6 +18,7 @@ Task<InodeId> exchanged_inode(State* state, InodeId directory, std::string name,
 }  // namespace
 
 Task<Result<void>> FileSystem::rename(RenameRequest request) {
+  if (state_->recovery.effect_of(request.call, meta::Rename::kKind) != nullptr) co_return Result<void>();
   const auto timer = co_await state_->gate.admit();
   if (request.new_name.size() > meta::kNameMax)
     co_return fail(Errc::name_too_long, "a name has at most 255 bytes");
@@ -56,7 +57,7 @@ Task<Result<void>> FileSystem::rename(RenameRequest request) {
       if (new_place.place != old_place.place)
         to.emplace(state_->leases, new_place.place, LeaseCache::Of::names);
       unknown();
-      done = co_await state_->session.command(old_place.place.shard(), rename).result();
+      done = co_await state_->session.command(old_place.place.shard(), rename, request.call).result();
     }
     if (done) {
       reply = std::move(*done);

@@ -36,7 +36,7 @@ Task<Result<Inode>> apply(State& state, InodeId inode, AttributeChange change) {
   meta::InodeReply reply;
   {
     const OwnChanges own(state.leases, state.names.fragments(), inode);
-    StoreAgain buffered;
+    StoreAgain buffered{.call = change.call};
     if (change.size) buffered.precondition = state.files.may_change(change.handle);
     if (file != nullptr && change.size && !file->dirty.empty()) {  // a replay must not bring the rest back
       const u64 after = before + (*change.size != file->attributes.size ? 1 : 0);
@@ -68,6 +68,7 @@ Task<Result<Inode>> apply_to_open(State& state, FilePtr file, AttributeChange ch
   if (change.uid || change.gid) file->quota.bytes = 0;
   if (change.size) {
     if (!CFS_MUTANT(client_truncate_keeps_dirty)) file->dirty.truncate(*change.size);
+    state.recorder.truncated(*file, *change.size);
     // The shard gave the file the time of the truncation, and a later write-back must not set it back.
     file->written_at = state.session.stamp();
     state.files.recount(*file);
@@ -110,6 +111,8 @@ Inode keep_for_later(State& state, const FilePtr& file, const AttributeChange& c
   meta::SetAttributes set = operation_of(file->id(), change);
   set.caller = state.session.known_as(std::move(set.caller));
   file->changes.list.push_back(std::move(set));
+  state.recorder.file_changed(file->id());
+  state.recorder.took_effect(change.call, meta::SetAttributes::kKind);
   if (may_ride(state, *file))
     file->write_back.riding = file->changes.list.size();
   else
@@ -123,6 +126,8 @@ Inode keep_for_later(State& state, const FilePtr& file, const AttributeChange& c
 }  // namespace
 
 Task<Result<Inode>> FileSystem::set_attributes(InodeId inode, AttributeChange change) {
+  if (state_->recovery.effect_of(change.call, meta::SetAttributes::kKind) != nullptr)
+    co_return co_await get_attributes(inode);
   const auto timer = co_await state_->gate.admit();
   if (change.size && *change.size > meta::kFileSizeMax)
     co_return fail(Errc::file_too_big, "beyond the largest file");

@@ -39,11 +39,15 @@ Task<Result<void>> check_write_share(State& state, InodeId inode, HandleId handl
 Task<void> release_share(State& state, HandleId handle) {
   const Result<Handle*> found = state.files.find_handle(handle);
   if (!found || (*found)->lock_owners.erase(share_owner(handle)) == 0) co_return;
+  (*found)->unlocking.insert(share_owner(handle));
   const meta::ReserveShare none{.inode = (*found)->file->id(), .owner = share_owner(handle).first};
   while (!state.stopping.is_set()) {
     const Result<meta::ShareReply> done = co_await send_share_command(state, none);
     if (done || !is_retryable(done.error().code)) break;
   }
+  if (const Result<Handle*> still = state.files.find_handle(handle))
+    (*still)->unlocking.erase(share_owner(handle));
+  state.recorder.handle_changed(handle);
 }
 
 Task<Result<bool>> FileSystem::set_share_mode(HandleId handle, u8 access, u8 deny) {
@@ -54,6 +58,7 @@ Task<Result<bool>> FileSystem::set_share_mode(HandleId handle, u8 access, u8 den
   state.files.note_lock(*found->file);
   if (deny != 0) {
     found->lock_owners.insert(share_owner(handle));  // first, because the reply may be lost
+    state.recorder.handle_changed(handle);
     const ShareReservation wanted{.owner = share_owner(handle).first, .access = access, .deny = deny};
     const Result<bool> granted = co_await reserve_share(inode, wanted).result();
     if (granted.value_or(false)) co_return true;

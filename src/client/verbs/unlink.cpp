@@ -3,7 +3,8 @@
 namespace claudefs::client {
 
 Task<Result<void>> FileSystem::unlink(InodeId parent, std::string name, Caller caller, InodeId if_inode,
-                                      std::optional<u64> if_data_version) {
+                                      std::optional<u64> if_data_version, CallId call) {
+  if (state_->recovery.effect_of(call, meta::Unlink::kKind) != nullptr) co_return Result<void>();
   const auto timer = co_await state_->gate.admit();
   const Promises::Change alone = co_await change_what_is_named(this, &state_->promises, parent, name, caller);
   meta::Unlink unlink;
@@ -14,9 +15,9 @@ Task<Result<void>> FileSystem::unlink(InodeId parent, std::string name, Caller c
   unlink.if_data_version = if_data_version;
   unlink.to_trash = state_->options.keep_removed;
   unlink.caller = state_->session.known_as(std::move(caller));
-  auto tried = co_await state_->names.change(unlink, &meta::Unlink::parent, name).result();
+  auto tried = co_await state_->names.change(unlink, &meta::Unlink::parent, name, call).result();
   if (!tried && co_await state_->write_back.flush_owners(tried.error().code))
-    tried = co_await state_->names.change(unlink, &meta::Unlink::parent, name).result();
+    tried = co_await state_->names.change(unlink, &meta::Unlink::parent, name, call).result();
   const auto done = co_await std::move(tried);
   const meta::UnlinkReply& reply = *done.reply;
   state_->names.forget(parent, name);

@@ -64,13 +64,15 @@ void FileSystem::set_writer(HandleId handle, u32 uid) {
   if (const Result<Handle*> found = state_->files.find_usable_handle(handle)) (*found)->writer = uid;
 }
 
-Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, bool append, bool mapped) {
+Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, bool append, bool mapped,
+                                     CallId call) {
   State& state = *state_;
+  if (state.recovery.effect_of(call, meta::CommitWrite::kKind) != nullptr) co_return Result<void>();
   const FilePtr file = co_await state.files.file_of(handle);
   const PendingWrites::Write pending(file->pending_writes, offset, data.size());
   const auto timer = co_await state.gate.admit(qos::Resource::write, data.size());
   if (mapped && state.session.is_replaying()) co_await state.session.replayed();
-  if (mapped && file->divert_stale_pages(offset, data)) co_return Result<void>();
+  if (mapped && state.files.divert_stale_pages(*file, offset, data)) co_return Result<void>();
   Handle* const found = co_await state.files.find_usable_handle(handle);
   if (!found->flags.write) co_return fail(Errc::not_permitted, "write: the handle is open for reading only");
   const bool past_cache = found->flags.past_cache;
@@ -110,7 +112,7 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   // After all that waiting the session may be another, which holds no lease yet.
   while (turn.use.has_ended() && !CFS_MUTANT(write_outlives_its_lease))
     turn = co_await take_turn(&state, file, needs);
-  if (mapped && file->divert_stale_pages(offset, data)) co_return Result<void>();
+  if (mapped && state.files.divert_stale_pages(*file, offset, data)) co_return Result<void>();
   // The handle may have lost its locks with that session, or may be closed because its program was killed.
   (void)co_await state.files.find_usable_handle(handle);
   co_await state.files.check_may_change(handle);
@@ -127,10 +129,12 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   if (data.empty()) co_return Result<void>();
   const u64 recalls = file->range_lease.recalls;
   const bool covers_reads = !turn.by_range && state.leases.granted(file->id()) != LeaseMode::none;
-  if (turn.may_buffer && state.session.may_buffer())
+  if (turn.may_buffer && state.session.may_buffer()) {
+    state.recorder.took_effect(call, meta::CommitWrite::kKind);
     state.write_back.buffer(file, offset, std::move(data), append);
-  else
-    co_await state.write_back.write_through(handle, offset, std::move(data), append, mapped);
+  } else {
+    co_await state.write_back.write_through(handle, offset, std::move(data), append, mapped, call);
+  }
   turn.use.release();
   if (turn.by_range) ++state.leases.counts().range_writes;
   const u64 kernels_end = kernels_offset + needs.range.length;

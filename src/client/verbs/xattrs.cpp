@@ -70,13 +70,15 @@ Task<Result<std::vector<std::string>>> FileSystem::list_xattrs(InodeId inode, Ca
 }
 
 Task<Result<void>> FileSystem::set_xattr(InodeId inode, std::string name, Buffer value, meta::XattrMode mode,
-                                         Caller caller, std::optional<Buffer> if_value) {
+                                         Caller caller, std::optional<Buffer> if_value, CallId call) {
+  if (state_->recovery.effect_of(call, meta::SetXattr::kKind) != nullptr) co_return Result<void>();
   const Promises::Change alone = co_await state_->promises.change(inode);
   const FilePtr file = state_->files.find(inode);
   if (file != nullptr) file->no_capability_until = {};
   if (const std::optional<u16> mode = co_await mode_instead(*this, *state_, inode, name, value)) {
     AttributeChange change;
     change.mode = mode;
+    change.call = call;
     change.caller = std::move(caller);
     co_await set_attributes(inode, std::move(change));
     co_return Result<void>();
@@ -93,14 +95,15 @@ Task<Result<void>> FileSystem::set_xattr(InodeId inode, std::string name, Buffer
   set.caller = state_->session.known_as(std::move(caller));
   {
     const OwnChanges change(state_->leases, state_->names.fragments(), inode);
-    co_await state_->session.command(inode.shard(), std::move(set));
+    co_await state_->session.command(inode.shard(), std::move(set), call);
   }
   if (const FilePtr open = state_->files.find(inode)) open->no_capability_until = {};
   if (protects) co_await get_attributes(inode);  // open handles learn the new flags
   co_return Result<void>();
 }
 
-Task<Result<void>> FileSystem::remove_xattr(InodeId inode, std::string name, Caller caller) {
+Task<Result<void>> FileSystem::remove_xattr(InodeId inode, std::string name, Caller caller, CallId call) {
+  if (state_->recovery.effect_of(call, meta::RemoveXattr::kKind) != nullptr) co_return Result<void>();
   const Promises::Change alone = co_await state_->promises.change(inode);
   co_await state_->write_back.flush_attributes(inode);
   meta::RemoveXattr remove;
@@ -108,7 +111,7 @@ Task<Result<void>> FileSystem::remove_xattr(InodeId inode, std::string name, Cal
   remove.name = std::move(name);
   remove.caller = state_->session.known_as(std::move(caller));
   const OwnChanges change(state_->leases, state_->names.fragments(), inode);
-  co_await state_->session.command(inode.shard(), std::move(remove));
+  co_await state_->session.command(inode.shard(), std::move(remove), call);
   co_return Result<void>();
 }
 

@@ -353,12 +353,16 @@ client::NewNode new_node_of(Context& context, const Request& request, u32 mode, 
   node.mode = static_cast<u16>(mode & (is_created_by_root(request) ? 01777 : 07777));
   node.umask = static_cast<u16>(umask & 0777);
   node.caller = caller_of(context, request);
+  node.call = request.call();
   return node;
 }
 
 Task<Result<client::Inode>> assign_to_creator(Context& context, const Request& request, client::Inode inode,
                                               u32 mode) {
-  if (!is_created_by_root(request)) co_return inode;
+  bool is_roots = is_created_by_root(request);
+  if (const auto earlier = request.is_resent() ? context.fs.earlier_call(request.call()) : std::nullopt)
+    is_roots = earlier->created_as == 0u && inode.uid == 0 && request.header.uid != 0;
+  if (!is_roots) co_return inode;
   client::AttributeChange change;
   change.uid = request.header.uid;
   const u32 set_id = mode & (inode.gid == request.header.gid ? S_ISUID | S_ISGID : S_ISUID);

@@ -8,7 +8,10 @@
 #include <string>
 #include <vector>
 
+#include "access/fuse/kernel_state.h"
 #include "base/ids.h"
+#include "client/record_store.h"
+#include "wire/codec.h"
 
 namespace claudefs::access::fuse::detail {
 
@@ -22,6 +25,7 @@ inline u64 hash_of(const Place& place) { return std::hash<std::string>()(place.n
 
 class DirectoryPlaces {
  public:
+  void record_in(client::RecordStore* records) { records_ = records; }  // may be null
   const std::map<InodeId, Place>& all() const { return places_; }
   std::optional<Place> of(InodeId directory) const {
     const auto at = places_.find(directory);
@@ -41,16 +45,21 @@ class DirectoryPlaces {
     return names;
   }
   void note(InodeId directory, const Place& place) {
+    if (find(place) == directory) return;
     vacate(place);
     forget(directory);
     places_[directory] = place;
-    directories_[place] = directory;
+    directories_[place].inode = directory;
+    if (records_ != nullptr)
+      directories_[place].record =
+          records_->put(client::RecordKind::directory_place,
+                        wire::encode(KernelState::Directory{directory, place.parent, place.name}));
   }
   // Call this when there is no directory of that name, or another one.
   void vacate(const Place& place) {
     const auto at = directories_.find(place);
     if (at == directories_.end()) return;
-    places_.erase(at->second);
+    places_.erase(at->second.inode);
     directories_.erase(at);
   }
   // The kernel has made the same rename, whatever the names lead to.
@@ -72,10 +81,15 @@ class DirectoryPlaces {
  private:
   std::optional<InodeId> find(const Place& place) const {
     const auto at = directories_.find(place);
-    return at == directories_.end() ? std::nullopt : std::optional(at->second);
+    return at == directories_.end() ? std::nullopt : std::optional(at->second.inode);
   }
   std::map<InodeId, Place> places_;
-  std::map<Place, InodeId> directories_;
+  struct Directory {
+    InodeId inode{};
+    client::Record record;
+  };
+  std::map<Place, Directory> directories_;
+  client::RecordStore* records_ = nullptr;
 };
 
 }  // namespace claudefs::access::fuse::detail

@@ -28,6 +28,8 @@ Task<Result<KernelState>> Session::hand_over() {
     co_return fail(Errc::unsupported,
                    "requests come over io_uring, which belongs to this process: unmount, and mount "
                    "again");
+  if (is_recovering_)
+    co_return fail(Errc::busy, "the mount is recovering from the death of its process: try again");
   if (context_.passthrough && !co_await context_.passthrough->cache().pause(env_.now() + kAnsweredWithin)) {
     context_.passthrough->cache().resume();
     co_return fail(Errc::busy, "a copy to the passthrough cache has not stopped within 5 s: try again");
@@ -69,6 +71,7 @@ void Session::take_over(const KernelState& from) {
   context_.name_trust = name_trust(init.as<fuse_init_in>(), context_.options.kernel_release);
   context_.kernel_minor = init.as<fuse_init_in>().minor;
   stats_.allows_idmap = context_.options.allow_idmap;
+  record_kernel(false);
   for (const KernelState::Known& known : from.known) context_.lookups.restore(known.inode, known.count);
   for (const KernelState::Directory& each : from.directories)
     context_.places.note(each.inode, {each.parent, each.name});

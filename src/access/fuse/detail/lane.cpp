@@ -66,7 +66,7 @@ void Lane::call_reader(LaneHub& hub, const Set& all) {
 
 Task<void> Lane::read_requests() {
   owner_.check();
-  if (!reader_) reader_.emplace(hub_->io_bytes_max);
+  if (!reader_) reader_.emplace(hub_->io_bytes_max, hub_->records.get());
   unsigned points = 0;
   for (bool has_copied = false;;) {
     // After a long copy, the other tasks of this reactor come first.

@@ -41,7 +41,8 @@ struct LaneHub {
 
   runtime::SharedDevice::Opener open_device;
   std::size_t io_bytes_max = 0;
-  std::shared_ptr<const LoanAccess> loans;  // may be null
+  std::shared_ptr<client::RecordStore> records;  // may be null
+  std::shared_ptr<const LoanAccess> loans;       // may be null
   // These two post to the main reactor. `queue_of` is the reactor that must answer; 0: any.
   std::function<void(Buffer packet, unsigned queue_of)> forward;
   std::function<void()> read_failed;

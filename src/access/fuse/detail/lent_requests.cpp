@@ -45,10 +45,11 @@ Buffer LentRequests::Answer::undo(u64 unique) const {
 Task<std::optional<LentAnswer>> LentRequests::answer(Buffer packet) {
   fuse_in_header header{};
   Result<Request> request = parse_request(packet, header);
-  if (!request || (access_->speaks_for && header.uid != kNoCallerId && !access_->speaks_for(header.uid)))
+  if (!request || request->is_resent() ||
+      (access_->speaks_for && header.uid != kNoCallerId && !access_->speaks_for(header.uid)))
     co_return std::nullopt;
   request->inode = header.nodeid == FUSE_ROOT_ID ? access_->root : InodeId{header.nodeid};
-  const client::Requester by{header.opcode, header.pid, header.uid, env_.now()};
+  const client::Requester by{header.opcode, header.pid, header.uid, env_.now(), request->call()};
   if (header.opcode != FUSE_READ) co_return answer_at_once(*request, by);
   const auto in = request->as<fuse_read_in>();
   if (in.offset > static_cast<u64>(INT64_MAX)) co_return std::nullopt;

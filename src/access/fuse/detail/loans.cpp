@@ -15,12 +15,15 @@ void Session::start_spreading() {
     loans = std::make_shared<const LoanAccess>(
         LoanAccess{context_.fs.lending().begin(*this), context_.fs.volume().root, options.entry_valid,
                    options.attributes_valid, options.io_bytes_max, options.speaks_for});
-  spread_->start(options.io_bytes_max, std::move(loans), [this](Buffer packet) { take(std::move(packet)); });
+  spread_->start(
+      options.io_bytes_max, std::move(loans), [this](Buffer packet) { take(std::move(packet)); },
+      options.records);
 }
 
 bool Session::allows_loans() const {
   const auto& traces_all = context_.options.traces_all;
-  return !ended_ && !paused_ && context_.renamed.may_cache_name(false) && !(traces_all && traces_all());
+  return !ended_ && !paused_ && !is_recovering_ && context_.renamed.may_cache_name(false) &&
+         !(traces_all && traces_all());
 }
 
 bool Session::kernel_has(InodeId inode) const { return context_.lookups.count_of(inode) != 0; }

@@ -7,13 +7,15 @@
 
 #include "base/id_map.h"
 #include "base/ids.h"
+#include "client/record_store.h"
 #include "runtime/env.h"
 
 namespace claudefs::access::fuse::detail {
 
 class LookupTable {
  public:
-  void add(InodeId inode) { ++known_[inode].count; }
+  void record_in(client::RecordStore* records) { records_ = records; }  // may be null
+  void add(InodeId inode) { ++entry_of(inode).count; }
   // Returns true if the kernel no longer holds the inode. If it forgets more often than it looked up, that
   // counts as all.
   bool forget(InodeId inode, u64 count) {
@@ -31,7 +33,7 @@ class LookupTable {
   void for_each(Visit visit) const {
     for (const auto& [inode, known] : known_) visit(inode, known.count);
   }
-  void restore(InodeId inode, u64 count) { known_[inode].count = count; }
+  void restore(InodeId inode, u64 count) { entry_of(inode).count = count; }
   u64 count_of(InodeId inode) const {
     auto at = known_.find(inode);
     return at == known_.end() ? 0 : at->second.count;
@@ -82,7 +84,16 @@ class LookupTable {
     runtime::Instant flags_until{};
     u64 name = 0;  // the hash of the last one
     u64 last_read = 0;
+    client::Record record;
   };
+  Known& entry_of(InodeId inode) {
+    const auto [at, is_new] = known_.try_emplace(inode);
+    if (is_new && records_ != nullptr)
+      at->second.record = records_->put(client::RecordKind::known_inode, inode.value);
+    return at->second;
+  }
+
+  client::RecordStore* records_ = nullptr;
   IdMap<InodeId, Known> known_;
 };
 

@@ -4,6 +4,7 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <linux/fuse.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -17,6 +18,7 @@
 
 #include "access/fuse/detail/fusermount.h"
 #include "access/fuse/detail/mount_table.h"
+#include "access/fuse/detail/newer.h"
 
 namespace claudefs::access::fuse {
 namespace {
@@ -103,6 +105,14 @@ Result<int> mount_inside(const MountOptions& options, int device) {
 }
 
 }  // namespace
+
+Result<void> resend_requests(int device) {
+  const fuse_out_header notice{.len = sizeof notice, .error = detail::kNotifyResend, .unique = 0};
+  if (::write(device, &notice, sizeof notice) >= 0) return {};
+  if (errno == EINVAL)
+    return fail(Errc::unsupported, "the kernel cannot resend requests; Linux 6.9 and later can");
+  return fail_errno(errno, "resend the requests");
+}
 
 Result<void> check_mount_point(const MountOptions& options) {
   const detail::InMountNamespace inside(options.mount_namespace);

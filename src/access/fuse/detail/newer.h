@@ -13,6 +13,9 @@ inline constexpr u32 kStatx = 52;               // FUSE_STATX, 7.39
 inline constexpr u32 kHasExpireOnly = 1u << 3;  // FUSE_HAS_EXPIRE_ONLY, 7.38, in flags2
 inline constexpr u32 kInitExtended = 1u << 30;  // FUSE_INIT_EXT, 7.36: flags2 counts
 inline constexpr u32 kOverUring = 1u << 9;      // FUSE_OVER_IO_URING, 7.42 (Linux 6.14), in flags2
+inline constexpr u32 kHasResend = 1u << 7;      // FUSE_HAS_RESEND, 7.40 (Linux 6.9), in flags2
+inline constexpr int kNotifyResend = 7;         // FUSE_NOTIFY_RESEND
+inline constexpr u64 kResent = u64{1} << 63;    // FUSE_UNIQUE_RESEND, in the number of a request
 inline constexpr u32 kMinorOfUring = 42;
 inline constexpr u32 kAllowIdmap = 1u << 8;  // FUSE_ALLOW_IDMAP, 7.41 (Linux 6.12), in flags2
 // FUSE_INVALID_UIDGID. With kAllowIdmap, only requests that create an inode have a uid and a gid.

@@ -59,12 +59,16 @@ Task<void> Session::notify_patiently(std::vector<Buffer> packet) {
 Task<void> Session::drop_attributes(InodeId inode) {
   const runtime::Instant until = env_.now() + kKernelTakes;
   for (;;) {
-    const Result<void> told = co_await device_->write(inode_notice(context_.node_of(inode), -1)).result();
     const bool is_unknown =
-        !told && told.error().code == Errc::not_found && !CFS_MUTANT(fuse_notice_before_answer);
+        !co_await kernel_drops_attributes(inode) && !CFS_MUTANT(fuse_notice_before_answer);
     if (!is_unknown || context_.lookups.count_of(inode) == 0 || ended_ || env_.now() >= until) co_return;
     co_await env_.executor().sleep(kTellAgain);
   }
+}
+
+Task<bool> Session::kernel_drops_attributes(InodeId inode) {
+  const Result<void> told = co_await device_->write(inode_notice(context_.node_of(inode), -1)).result();
+  co_return told || told.error().code != Errc::not_found;
 }
 
 Task<void> Session::drop_node_attributes(u64 node) { return notify(inode_notice(node, -1)); }

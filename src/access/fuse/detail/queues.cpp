@@ -31,6 +31,7 @@ Task<void> Session::open_queues(Result<void> prepared) {
     prepared = co_await queued->open_queues([this](Buffer packet) { take(std::move(packet)); }).result();
   }
   stats_.over_uring = prepared.has_value();
+  record_kernel(stats_.over_uring);
   if (prepared)
     log::info("fuse", "requests come over io_uring");
   else

@@ -12,9 +12,11 @@
 #include <string>
 #include <vector>
 
+#include "access/fuse/detail/newer.h"
 #include "base/buffer.h"
 #include "base/ids.h"
 #include "base/result.h"
+#include "client/types.h"
 #include "meta/operations.h"
 
 namespace claudefs::access::fuse::detail {
@@ -40,6 +42,8 @@ struct Request {
   std::optional<InodeId> checked_victim;
 
   u32 opcode() const { return header.opcode; }
+  bool is_resent() const { return (header.unique & kResent) != 0; }
+  client::CallId call() const { return client::CallId{header.unique & ~kResent}; }
   InodeId node() const { return inode; }
   // Returns the fixed struct. Fields that the kernel did not send are zero.
   template <class T>

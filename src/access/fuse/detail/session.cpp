@@ -42,6 +42,9 @@ Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> devic
       context_{env, file_system, options, {}, CallerCache(env, options), {}, {}, {}},
       changed_(env.executor()),
       scope_(env.executor()) {
+  context_.lookups.record_in(options.records.get());
+  context_.places.record_in(options.records.get());
+  is_recovering_ = file_system.is_recovering();
   file_system.set_kernel(this);
   file_system.share_directories();
   context_.renamed.set_invalidators(
@@ -62,6 +65,9 @@ Session::~Session() {
 SessionStats Session::stats() const {
   SessionStats out = stats_;
   out.known_inodes = context_.lookups.size();
+  out.is_recovering = is_recovering_;
+  for (auto at = pending_.lower_bound(kResent); at != pending_.end(); ++at)
+    out.has_resent_requests |= !context_.lock_waits.contains(at->first);
   if (context_.passthrough) out.passthrough = context_.passthrough->cache().stats();
   return out;
 }
@@ -76,6 +82,7 @@ void Session::end(Result<void> why) {
 }
 
 Task<Result<void>> Session::run() {
+  if (is_recovering_) scope_.spawn(recover());
   if (spread_ != nullptr) start_spreading();
   start_reading();
   scope_.spawn(let_killed_programs_go());
@@ -97,7 +104,7 @@ void Session::start_reading() {
 }
 
 Task<void> Session::read_requests() {
-  PacketReader reader(context_.options.io_bytes_max);
+  PacketReader reader(context_.options.io_bytes_max, context_.options.records.get());
   while (!ended_) {
     Result<std::size_t> got = co_await device_->read(reader.space());
     if (!got && got.error().code == Errc::cancelled) break;  // paused
@@ -166,6 +173,7 @@ Task<void> Session::initialise(Request request) {
     agreed->flags |= kInitExtended;
     agreed->flags2 |= kOverUring;
   }
+  record_kernel(queues.has_value());
   if (!co_await send(request.header.unique, 0, Reply::of(*agreed).pieces)) co_return;
   if (context_.passthrough) context_.passthrough->start(offered);
   co_await open_queues(std::move(queues));
@@ -184,6 +192,27 @@ Task<void> Session::serve(Request request, Buffer packet) {
     }
   } registration{*this, unique};
   pending_[unique] = &pending;
+  const client::CallId call = request.call();
+  if (request.is_resent()) (void)context_.fs.earlier_call(call);  // which keeps its result
+  pending.is_parked = true;
+  if (is_recovering_) co_await recovered_.wait();
+  std::shared_ptr<runtime::Event> answered;
+  std::optional<client::EarlierCall> earlier;
+  if (request.is_resent()) earlier = context_.fs.earlier_call(call);
+  if (request.is_resent() && context_.options.isolate_for != runtime::Duration(0)) {
+    answered = std::make_shared<runtime::Event>(env_.executor());
+    if (!co_await isolate(request, answered)) earlier = {.error = Errc::io_error};
+  }
+  pending.is_parked = false;
+  if (!earlier || earlier->error == Errc::ok)
+    co_await serve_now(std::move(request), &pending);
+  else if (!std::exchange(pending.answered, true))
+    co_await answer(std::move(request), fail(earlier->error));
+  context_.fs.end_call(call);
+  if (answered) answered->set();
+}
+
+Task<void> Session::serve_now(Request request, Pending* pending) {
   const auto& begin_trace = context_.options.begin_trace;
   const runtime::Span span({}, begin_trace && request.shape != nullptr
                                    ? begin_trace(request.header.pid, request.header.uid)
@@ -225,12 +254,12 @@ Task<void> Session::serve(Request request, Buffer packet) {
     co_await finish_on_retired_node(request, *outcome);
   if (span && !outcome) span->error = Error{outcome.error().code, {}}.to_string();
   if (context_.options.on_operation)
-    report_operation(request, sample_of(request, outcome, env_.now() - pending.started));
-  if (pending.answered) {
+    report_operation(request, sample_of(request, outcome, env_.now() - pending->started));
+  if (pending->answered) {
     if (outcome) co_await discard(std::move(*outcome));
     co_return;
   }
-  pending.answered = true;  // from here on an interrupt comes too late
+  pending->answered = true;  // from here on an interrupt comes too late
   co_await answer(std::move(request), std::move(outcome));
 }
 
@@ -260,7 +289,10 @@ Task<void> Session::answer(Request request, Result<Reply> outcome) {
   const u64 unique = request.header.unique;
   if (!outcome) {
     const Errc code = outcome.error().code;
-    if (code != Errc::not_found && code != Errc::no_data) ++stats_.failed;
+    if (code != Errc::not_found && code != Errc::no_data) {
+      ++stats_.failed;
+      context_.fs.fail_call(request.call(), code);
+    }
     const int error = errno_of(code);
     if (error == EIO)
       log::warn("fuse", "request failed",
@@ -296,6 +328,11 @@ Task<void> Session::interrupt(Request request) {
     // Either the request is answered already, and the kernel drops this. Or it has not been read yet, and the
     // kernel asks again. It does so at once, also while another reactor serves the request.
     if (spread_ != nullptr) co_await env_.executor().sleep(kInterruptAgainAfter);
+    co_await answer_error(request.header.unique, EAGAIN);
+    co_return;
+  }
+  if (found->second->is_parked) {  // it may become a wait for a lock
+    co_await env_.executor().sleep(kLookForKilledEvery);
     co_await answer_error(request.header.unique, EAGAIN);
     co_return;
   }
@@ -346,6 +383,7 @@ Task<void> Session::let_killed_programs_go() {
 Task<void> Session::answer_error(u64 unique, int error) { co_await send(unique, -error, {}); }
 
 Task<bool> Session::send(u64 unique, int error, std::vector<Buffer> pieces, bool bulk) {
+  context_.fs.commit_records();
   std::vector<Buffer> packet = reply_packet(unique, error, std::move(pieces));
   auto* const other_thread = bulk ? dynamic_cast<runtime::PatientDevice*>(device_.get()) : nullptr;
   auto write = other_thread != nullptr ? other_thread->write_patiently(std::move(packet))

@@ -36,6 +36,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   Task<client::Refresh> refresh(InodeId inode, u32 generation) override;
   Task<void> forget_name(InodeId parent, std::string name) override;
   Task<void> catch_up() override;
+  Task<void> forget_all_attributes() override;  // recovery.cpp
 
   // loans.cpp
   bool allows_loans() const override;
@@ -50,12 +51,14 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
     u32 thread = 0;  // the thread that asks
     bool may_be_given_up = true;
     bool answered = false;
-    Buffer packet;  // of a request that may wait for a lock
+    Buffer packet;           // of a request that may wait for a lock
+    bool is_parked = false;  // until the recovery has ended
   };
 
   Task<void> read_requests();
   void take(Buffer packet);
   Task<void> serve(Request request, Buffer packet);
+  Task<void> serve_now(Request request, Pending* pending);
   void start_reading();
   void start_spreading();
   void lend_after(const Request& request, const Reply& reply);
@@ -73,6 +76,14 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   Task<void> discard(Reply reply);
   Task<bool> send(u64 unique, int error, std::vector<Buffer> pieces, bool bulk = false);
   void end(Result<void> why);
+  // recovery.cpp
+  void record_kernel(bool over_uring);
+  Task<void> recover();
+  Task<void> forget_unknown(std::vector<InodeId> inodes);
+  Task<bool> isolate(Request request, std::shared_ptr<runtime::Event> answered);  // false: it must fail
+  Task<void> end_isolation(u64 call, std::shared_ptr<runtime::Event> answered, runtime::Mutex::Guard turn);
+
+  Task<bool> kernel_drops_attributes(InodeId inode);  // false: it does not know the inode
   bool is_from_refresh(const Request& request) const;
   Reply answer_refresh(const Request& request);
   Task<void> drop_attributes(InodeId inode);
@@ -113,6 +124,16 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   bool paused_ = false;            // another process may go on
   Buffer init_;                    // as the kernel sent it
   std::vector<Buffer> passed_on_;  // KernelState::waiting
+  client::Record kernel_record_;
+  bool is_recovering_ = false;
+  runtime::Event recovered_{env_.executor()};
+  std::vector<InodeId> inherited_;  // whose attributes a dead process may have given to the kernel
+  struct Suspect {
+    u32 crashes = 0;  // if it crashes this process too
+    client::Record record;
+  };
+  std::map<u64, Suspect> suspects_;
+  runtime::Mutex isolation_{env_.executor()};
   Result<void> why_;
   runtime::Condition changed_;
   runtime::Scope scope_;  // last, because its tasks use the rest

@@ -32,8 +32,9 @@ SpreadDevice::~SpreadDevice() {
 }
 
 void SpreadDevice::start(std::size_t io_bytes_max, std::shared_ptr<const LoanAccess> loans,
-                         std::function<void(Buffer)> take) {
+                         std::function<void(Buffer)> take, std::shared_ptr<client::RecordStore> records) {
   take_ = std::move(take);
+  hub_->records = std::move(records);
   hub_->open_device = dynamic_cast<runtime::SharedDevice&>(*device_).opener();
   hub_->io_bytes_max = io_bytes_max;
   hub_->loans = std::move(loans);

@@ -33,7 +33,7 @@ class SpreadDevice final : public runtime::PacketDevice,
 
   // Call it once, before the first read. Requests that a lane has read go to `take`. `loans` may be null.
   void start(std::size_t io_bytes_max, std::shared_ptr<const LoanAccess> loans,
-             std::function<void(Buffer)> take);
+             std::function<void(Buffer)> take, std::shared_ptr<client::RecordStore> records = nullptr);
   bool lanes_read() const { return policy_.spreads() || has_queues_; }
   // Waits until the kernel has all replies and notices so far.
   Task<void> catch_up();

@@ -76,6 +76,7 @@ Task<Result<Reply>> statx(Context& context, Request request) {
 Task<Result<Reply>> setattr(Context& context, Request request) {
   client::AttributeChange change = change_of(request.as<fuse_setattr_in>());
   change.caller = caller_of(context, request);
+  change.call = request.call();
   const bool truncates = change.size.has_value();
   client::Inode inode = co_await context.fs.set_attributes(request.node(), std::move(change));
   // Linux writes no dirty page back during a truncation, so an invalidation would wait for this reply.

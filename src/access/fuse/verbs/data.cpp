@@ -33,7 +33,7 @@ Task<Result<Reply>> read(Context& context, Request request) {
   const u64 length = std::min(in.size, context.options.io_bytes_max);
   const client::HandleId handle{in.fh};
   const bool is_direct = !detail::fills_pages(in);
-  if (!is_direct) context.lookups.note_cached_read(request.node(), request.header.unique);
+  if (!is_direct) context.lookups.note_cached_read(request.node(), request.call().value);
   client::ReadResult got = co_await (is_direct ? context.fs.read_past_cache(handle, in.offset, length)
                                                : context.fs.read(handle, in.offset, length));
   Reply reply;
@@ -67,8 +67,9 @@ Task<Result<Reply>> write(Context& context, Request request) {
   }
   // The client notices only the reads that reach it after this write: PendingWrites.
   const bool is_overtaken = !is_direct_io && !of_pages && detail::spreads_requests(context.env) &&
-                            context.lookups.is_overtaken_by_read(request.node(), request.header.unique);
-  co_await context.fs.write(client::HandleId{in.fh}, in.offset, std::move(data), append, of_pages);
+                            context.lookups.is_overtaken_by_read(request.node(), request.call().value);
+  co_await context.fs.write(client::HandleId{in.fh}, in.offset, std::move(data), append, of_pages,
+                            request.call());
   if (is_overtaken) context.fs.changed_past_kernel(request.node());
   // After a write past its pages (files.cpp) the kernel leaves it to us to make the bytes durable.
   const bool is_direct = context.passthrough && context.passthrough->is_retired(request.header.nodeid);
@@ -98,6 +99,7 @@ Task<Result<Reply>> fallocate(Context& context, Request request) {
   if (in.offset > kOffsetMax || in.length > kOffsetMax - in.offset)
     co_return fail(Errc::file_too_big, "fallocate: beyond the largest file");
   client::AllocateRequest allocate;
+  allocate.call = request.call();
   allocate.offset = in.offset;
   allocate.length = in.length;
   allocate.keep_size = (in.mode & FALLOC_FL_KEEP_SIZE) != 0;

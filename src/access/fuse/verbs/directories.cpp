@@ -121,8 +121,8 @@ Task<Result<Reply>> list(Context& context, Request request, bool plus) {
 
 Task<Result<Reply>> opendir(Context& context, Request request) {
   const bool keep_access_time = (request.as<fuse_open_in>().flags & O_NOATIME) != 0;
-  const client::HandleId handle =
-      co_await context.fs.open_directory(request.node(), caller_of(context, request), keep_access_time);
+  const client::HandleId handle = co_await context.fs.open_directory(
+      request.node(), caller_of(context, request), keep_access_time, request.call());
   fuse_open_out out{};
   out.fh = handle.value;
   Reply reply = Reply::of(out);

@@ -83,6 +83,7 @@ Task<Result<Reply>> open(Context& context, Request request) {
   const auto in = request.as<fuse_open_in>();
   client::OpenFlags flags = flags_of(context, in.flags, in.open_flags);
   flags.caller = caller_of(context, request);
+  flags.call = request.call();
   if (context.passthrough && context.passthrough->redirects_writer(request, flags))
     co_return Reply::with_error(ESTALE);
   Result<client::Opened> tried = co_await open_existing(context, request.node(), flags, in.flags).result();
@@ -103,6 +104,7 @@ Task<Result<Reply>> create(Context& context, Request request) {
   client::OpenFlags flags = for_new_file(context, flags_of(context, in.flags, in.open_flags));
   const client::NewNode node = new_node_of(context, request, in.mode, in.umask);
   flags.caller = node.caller;
+  flags.call = node.call;
   for (;;) {
     Result<client::Opened> made = co_await context.fs.create_file(node, flags).result();
     if (!made && made.error().code == Errc::exists && (in.flags & O_EXCL) == 0) {
@@ -131,6 +133,7 @@ Task<Result<Reply>> tmpfile(Context& context, Request request) {
   flags.truncate = false;
   client::NewNode node = new_node_of(context, request, in.mode, in.umask);
   flags.caller = node.caller;
+  flags.call = node.call;
   const bool linkable = (in.flags & O_EXCL) == 0;
   const client::Opened made = co_await context.fs.create_unnamed(std::move(node), flags, linkable);
   co_return co_await created_reply(context, request, "", made, flags.past_cache);

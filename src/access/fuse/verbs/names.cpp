@@ -25,6 +25,7 @@ Task<Result<Reply>> do_rename(Context& context, Request request, InodeId new_par
   rename.mode = expects_no_target ? meta::RenameMode::no_replace : mode;
   rename.if_target = precondition_of(context, request);
   rename.whiteout = whiteout;
+  rename.call = request.call();
   rename.caller = caller_of(context, request);
   const detail::Place from{rename.old_parent, rename.old_name};
   const detail::Place to{rename.new_parent, rename.new_name};
@@ -45,7 +46,8 @@ Task<Result<Reply>> do_rename(Context& context, Request request, InodeId new_par
 
 Task<Result<Reply>> unlink(Context& context, Request request) {
   const client::Caller caller = caller_of(context, request);
-  co_await context.fs.unlink(request.node(), request.names[0], caller, precondition_of(context, request));
+  co_await context.fs.unlink(request.node(), request.names[0], caller, precondition_of(context, request), {},
+                             request.call());
   context.dentries.remove({request.node(), request.names[0]});
   context.renamed.remove({request.node(), request.names[0]});
   co_return Reply{};
@@ -53,7 +55,7 @@ Task<Result<Reply>> unlink(Context& context, Request request) {
 
 Task<Result<Reply>> rmdir(Context& context, Request request) {
   const client::Caller caller = caller_of(context, request);
-  co_await context.fs.remove_directory(request.node(), request.names[0], caller);
+  co_await context.fs.remove_directory(request.node(), request.names[0], caller, {}, request.call());
   context.dentries.remove({request.node(), request.names[0]});
   context.renamed.remove({request.node(), request.names[0]});
   co_return Reply{};

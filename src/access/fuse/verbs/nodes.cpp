@@ -70,7 +70,8 @@ Task<Result<Reply>> readlink(Context& context, Request request) {
 Task<Result<Reply>> link(Context& context, Request request) {
   const InodeId target = context.inode_of(request.as<fuse_link_in>().oldnodeid);
   const client::Caller caller = caller_of(context, request);
-  const client::Inode inode = co_await context.fs.link(target, request.node(), request.names[0], caller);
+  const client::Inode inode =
+      co_await context.fs.link(target, request.node(), request.names[0], caller, request.call());
   co_return entry_reply(context, request.node(), request.names[0],
                         co_await update_kernel(context, inode, client::AttributesFor::status));
 }

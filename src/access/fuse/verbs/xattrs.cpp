@@ -49,7 +49,7 @@ Task<Result<Reply>> setxattr(Context& context, Request request) {
   Buffer value = Buffer::copy_of(request.data.span().first(in.size));
   client::Caller caller = caller_of(context, request);
   co_await context.fs.set_xattr(request.node(), std::move(request.names[0]), std::move(value), mode,
-                                std::move(caller));
+                                std::move(caller), {}, request.call());
   context.lookups.forget_flags(request.node());
   co_return Reply{};
 }
@@ -79,7 +79,8 @@ Task<Result<Reply>> listxattr(Context& context, Request request) {
 Task<Result<Reply>> removexattr(Context& context, Request request) {
   if (!is_supported(request.names[0])) co_return fail(Errc::unsupported, request.names[0]);
   client::Caller caller = caller_of(context, request);
-  co_await context.fs.remove_xattr(request.node(), std::move(request.names[0]), std::move(caller));
+  co_await context.fs.remove_xattr(request.node(), std::move(request.names[0]), std::move(caller),
+                                   request.call());
   context.lookups.forget_flags(request.node());
   co_return Reply{};
 }

@@ -1,5 +1,6 @@
 // What Delegations records for a replay, and how it reports the conflicts of one.
 #include "client/detail/delegation/delegations.h"
+#include "client/detail/recovery/records.h"
 #include "client/detail/replay/replay_log.h"
 #include "client/detail/replay/request_kinds.h"
 
@@ -12,6 +13,8 @@ Delegations::Before Delegations::before_step(const Operation& op, const meta::Cl
     out.basis.targets[next++] =
         name.empty() ? InodeId{} : rows_.find_entry(directory, name).value_or(meta::Dentry{}).inode;
   const InodeId file = file_at_stake(op.kind, op.body, out.basis.targets, claims.named.front());
+  if (op.changes_names() && shared_.holds(claims.named.front()))
+    out.basis.shared_directory = claims.named.front();
   if (file != InodeId{}) out.file = rows_.find_inode(file);
   return out;
 }
@@ -25,11 +28,41 @@ StepBasis Delegations::after_step(u16 kind, Before before) {
     before.basis.raises_version = true;
     ++file.data_version;
   }
+  record_basis(before.file->id);
   return std::move(before.basis);
 }
 
-Pending Delegations::take_all() {
-  Pending out{.changes = steps_.take_all(session_), .files = std::exchange(files_, {})};
+void Delegations::record_basis(InodeId file) {
+  if (common_.recorder)
+    common_.recorder.set(RecordKind::file_basis, file.value, wire::encode(SavedBasis{file, files_.at(file)}));
+}
+
+SavedLosses Delegations::losses() const {
+  SavedLosses out{.lost = {lost_.begin(), lost_.end()},
+                  .conflicts = {conflicts_.begin(), conflicts_.end()},
+                  .last_conflict = SavedError::of(last_conflict_),
+                  .unreported = SavedError::of(unreported_)};
+  for (const auto& [file, name] : lost_locks_) out.lost_locks[file] = {name.first, name.second};
+  return out;
+}
+
+void Delegations::restore_losses(const SavedLosses& saved) {
+  lost_.insert(saved.lost.begin(), saved.lost.end());
+  conflicts_.insert(saved.conflicts.begin(), saved.conflicts.end());
+  for (const auto& [file, name] : saved.lost_locks) lost_locks_[file] = {name.directory, name.name};
+  last_conflict_ = saved.last_conflict.error().value_or(Error());
+  unreported_ = saved.unreported.error();
+  common_.recorder.losses_changed();
+}
+
+bool Delegations::loss_is_known(InodeId inode) {
+  if (lost_.erase(inode) == 0) return false;
+  common_.recorder.losses_changed();
+  return true;
+}
+
+Pending Delegations::take_all(Recorder::Records& records) {
+  Pending out{.changes = steps_.take_all(session_, records), .files = std::exchange(files_, {})};
   (void)drop_all();
   return out;
 }
@@ -41,8 +74,9 @@ Task<Result<void>> Delegations::flush() {
 }
 
 Result<void> Delegations::take_loss() {
-  if (unreported_) return fail(*std::exchange(unreported_, std::nullopt));
-  return {};
+  if (!unreported_) return {};
+  common_.recorder.losses_changed();
+  return fail(*std::exchange(unreported_, std::nullopt));
 }
 
 void Delegations::note_loss(Error error) {
@@ -52,6 +86,7 @@ void Delegations::note_loss(Error error) {
 }
 
 void Delegations::keep_unreported(Error loss) {
+  common_.recorder.losses_changed();
   if (!unreported_ || is_kept_for_recovery(*unreported_)) unreported_ = std::move(loss);
 }
 
@@ -73,7 +108,10 @@ Result<void> Delegations::report_conflict(const Operation& op) {
   auto names = op.old_names;
   if (op.new_name) names.push_back(*op.new_name);
   for (const auto& [directory, name] : names)
-    if (conflicts_.erase(directory) != 0) return fail(last_conflict_);
+    if (conflicts_.erase(directory) != 0) {
+      common_.recorder.losses_changed();
+      return fail(last_conflict_);
+    }
   for (const NameInDirectory& name : names) TRY(check_companion(name));
   return {};
 }

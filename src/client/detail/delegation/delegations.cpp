@@ -142,7 +142,7 @@ bool Delegations::has_place(const Operation& op) const {
 
 Task<Result<void>> Delegations::flush(InodeId inode) {
   const Result<void> flushed = co_await flush().result();
-  if (lost_.erase(inode) != 0) co_return fail(lost_with_session());
+  if (loss_is_known(inode)) co_return fail(lost_with_session());
   co_return flushed;
 }
 
@@ -152,6 +152,8 @@ std::vector<InodeId> Delegations::drop_all() {
   policy_->clear();
   unlinked_.clear();
   files_.clear();
+  common_.recorder.erase_below(RecordKind::file_basis, UINT64_MAX);
+  common_.recorder.losses_changed();
   std::vector<InodeId> lost = steps_.drop_all();
   lost_.insert(lost.begin(), lost.end());
   return lost;

@@ -18,6 +18,8 @@
 
 namespace claudefs::client {
 
+struct SavedLosses;
+
 class Delegations final : public RequestFilter {
  public:
   Delegations(Common common, ClusterSession& session, LeaseCache& leases, ShardLeaders& leaders,
@@ -43,8 +45,14 @@ class Delegations final : public RequestFilter {
   void keep_unreported(Error loss);
   Result<void> take_loss();
   // While a program has the file open and has lost its lock, changes of the companion names fail.
-  void block_companions(InodeId file, NameInDirectory name) { lost_locks_[file] = std::move(name); }
-  void unblock_companions(InodeId file) { lost_locks_.erase(file); }
+  void block_companions(InodeId file, NameInDirectory name) {
+    lost_locks_[file] = std::move(name);
+    common_.recorder.losses_changed();
+  }
+  void unblock_companions(InodeId file) {
+    lost_locks_.erase(file);
+    common_.recorder.losses_changed();
+  }
   bool blocks_companions() const { return !lost_locks_.empty(); }
   Result<void> check_companion(const NameInDirectory& name) const;
 
@@ -52,7 +60,9 @@ class Delegations final : public RequestFilter {
   Task<Result<void>> flush();
   // The same for an fsync of this inode. Fails once if the inode's last changes were lost.
   Task<Result<void>> flush(InodeId inode);
-  void loss_is_known(InodeId inode) { lost_.erase(inode); }
+  bool loss_is_known(InodeId inode);  // returns true if it was not
+  SavedLosses losses() const;
+  void restore_losses(const SavedLosses& saved);
   const ChangeCounts& changes() const { return steps_.counts(); }
   // The lease on this inode may not go yet, since the shard has not heard of all changes.
   bool needs(InodeId inode) const { return steps_.touches(inode); }
@@ -66,7 +76,7 @@ class Delegations final : public RequestFilter {
   Task<void> give_back_names(InodeId place);  // before a shared lease ends
   // The session has ended. Returns the inodes whose last changes are lost.
   std::vector<InodeId> drop_all();
-  Pending take_all();  // the same for a replay
+  Pending take_all(Recorder::Records& records);  // the same for a replay
 
  private:
   using Needs = Operation::Needs;
@@ -168,6 +178,7 @@ class Delegations final : public RequestFilter {
   };
   Before before_step(const Operation& op, const meta::Claims& claims) const;
   StepBasis after_step(u16 kind, Before before);
+  void record_basis(InodeId file);
 
   // evict.cpp
   void invalidate_load(InodeId inode);

@@ -69,7 +69,7 @@ bool Delegations::has_room_for_range() {
 // outlive the steps that made it.
 void Delegations::settled(InodeId inode) {
   CFS_CHECK(!steps_.touches(inode));
-  files_.erase(inode);
+  if (files_.erase(inode) != 0) common_.recorder.erase(RecordKind::file_basis, inode.value);
   if (unlinked_.erase(inode) != 0) {
     if (held_.contains(inode)) evict(inode);
     return leases_.forget(inode);

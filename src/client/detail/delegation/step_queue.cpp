@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "client/detail/recovery/records.h"
 
 namespace claudefs::client {
 namespace {
@@ -45,7 +46,8 @@ void StepQueue::add(ShardId shard, meta::Step step, std::vector<InodeId> inodes,
   if (store_again.is_copy) ++copies_;
   const auto place = step.kind == meta::CommitWrite::kKind ? places_.find(inodes.front()) : places_.end();
   if (place != places_.end()) {
-    Item& item = at(place->second);
+    const u64 number = place->second;
+    Item& item = at(number);
     CFS_CHECK(item.stage == Stage::kept);
     places_.erase(place);
     item.bytes = step.body.size();
@@ -55,6 +57,7 @@ void StepQueue::add(ShardId shard, meta::Step step, std::vector<InodeId> inodes,
     item.store_again = std::move(store_again);
     item.basis = std::move(basis);
     item.stage = Stage::waiting;
+    record(number);
     return grew_.notify_all();
   }
   const std::size_t bytes = step.body.size();
@@ -78,12 +81,21 @@ void StepQueue::push(Item item) {
   ++open_;
   ++counts_.made;
   items_.push_back(std::move(item));
+  record(counts_.made);
   CFS_CHECK(counts_.durable + items_.size() == counts_.made);
   if (!running_) {
     running_ = true;
     common_.scope.spawn(run());
   }
   if (open_ >= kBatchSteps || bytes_ >= batch_bytes_) grew_.notify_all();
+}
+
+void StepQueue::record(u64 number) {
+  if (!common_.recorder) return;
+  Item& item = at(number);
+  const auto& chunks = item.store_again.chunks;
+  const SavedStep saved{number, item.shard, item.step, item.inodes, item.basis, chunks != nullptr};
+  item.record = put_step(common_.recorder.store(), RecordKind::step, saved, chunks.get());
 }
 
 void StepQueue::keep_place(InodeId file, u64 bytes) {
@@ -252,6 +264,7 @@ Task<void> StepQueue::send(ShardId shard, Batch batch) {
   meta::ApplySteps steps = message_of(batch);
   const std::vector<ShardId> shards = steps.shards.empty() ? std::vector{shard} : steps.shards;
   const runtime::Instant began = common_.env.now();
+  common_.recorder.next_batch_has(shard, batch);
   const Result<void> done = co_await send_(shard, std::move(steps)).result();
   if (era != era_) co_return;
   if (done) {
@@ -296,6 +309,7 @@ void StepQueue::applied(const Batch& batch) {
     item.step.body = {};
     item.inodes = {};
     item.basis = {};
+    item.record = {};
   }
   for (; !items_.empty() && items_.front().stage == Stage::applied; ++counts_.durable) items_.pop_front();
   if (items_.empty()) {
@@ -383,7 +397,7 @@ std::vector<InodeId> StepQueue::drop_all() {
   return lost;
 }
 
-std::vector<PendingChange> StepQueue::take_all(const ClusterSession& session) {
+std::vector<PendingChange> StepQueue::take_all(const ClusterSession& session, Recorder::Records& records) {
   std::vector<PendingChange> out;
   if (items_.empty()) return out;
   for (Item& item : items_) {
@@ -391,6 +405,7 @@ std::vector<PendingChange> StepQueue::take_all(const ClusterSession& session) {
     const InDoubt batch{item.sent_to, item.stage == Stage::sent ? session.batch_under_way(item.sent_to) : 0};
     out.push_back({item.shard, std::move(item.step), std::move(item.inodes), std::move(item.basis),
                    item.store_again.chunks, batch});
+    records.push_back(std::make_shared<Record>(std::move(item.record)));
   }
   clear();
   return out;

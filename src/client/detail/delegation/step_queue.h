@@ -72,7 +72,7 @@ class StepQueue {
   // The session has ended. Returns the inodes whose changes are lost.
   std::vector<InodeId> drop_all();
   // The same for a replay.
-  std::vector<PendingChange> take_all(const ClusterSession& session);
+  std::vector<PendingChange> take_all(const ClusterSession& session, Recorder::Records& records);
   const ChangeCounts& counts() const { return counts_; }
   bool is_any_silent() const;  // a shard is, so that steps for the others overtake its steps
 
@@ -91,6 +91,7 @@ class StepQueue {
     StepBasis basis;
     ShardId sent_to{};
     std::vector<runtime::SpanLink> traced;  // the operations that made it, or wait for it
+    Record record;
     void link_current_span() {
       if (auto span = runtime::SpanLink::current()) traced.push_back(std::move(span));
     }
@@ -104,6 +105,7 @@ class StepQueue {
   const Item& at(u64 number) const { return items_[number - counts_.durable - 1]; }
   Item& at(u64 number) { return items_[number - counts_.durable - 1]; }
   void push(Item item);
+  void record(u64 number);
   void clear();
   bool is_silent(ShardId shard) const;
   void give_up_late_content();

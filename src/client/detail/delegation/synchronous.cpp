@@ -162,8 +162,10 @@ Task<Result<Buffer>> Delegations::send(const Operation& op, cluster::RequestId i
   }
   // A commit in its queue slot comes before the steps that wait.
   if (reply && op.is<meta::CommitWrite>() && claims && id.session == session_.id())
-    if (const auto file = files_.find(claims->named.front()); file != files_.end())
+    if (const auto file = files_.find(claims->named.front()); file != files_.end()) {
       file->second.data_version += op.attributes_only ? 0 : 1;
+      record_basis(file->first);
+    }
   if (changes) follow(op, claims, reply, entries);
   if (reply && op.is<meta::Create>() && id.session == session_.id())
     if (const auto created = wire::decode<meta::InodeReply>(*reply)) adopt_file(started, created->inode);

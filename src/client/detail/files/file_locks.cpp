@@ -21,6 +21,14 @@ void note_lock_owner(HandleId id, Handle& handle, u64 owner, bool flock) {
   if (!flock) handle.file->locks.taken_through.emplace(owner, id);
 }
 
+void adopt_locks(const Handover::File& from, Handle& handle) {
+  handle.locks_lost = from.locks_lost;
+  handle.file->was_locked |= from.locks_lost || !from.locks.empty();
+  handle.file->locks.taken |= !from.locks.empty();
+  for (const Handover::LockOwner& lock : from.locks)
+    note_lock_owner(from.handle, handle, lock.owner, lock.flock);
+}
+
 std::set<std::pair<u64, bool>> take_lock_owners(HandleId id, Handle& handle) {
   for (const auto& [owner, flock] : handle.lock_owners)
     if (!flock) handle.file->locks.taken_through.erase({owner, id});

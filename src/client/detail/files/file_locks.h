@@ -10,6 +10,7 @@ meta::FileLock file_lock(SessionId session, const Lock& lock);
 // Notes that the owner takes a lock through this handle, so that a close releases it.
 void note_lock_owner(HandleId id, Handle& handle, u64 owner, bool flock);
 // Returns what was noted for the handle, and forgets it.
+void adopt_locks(const Handover::File& from, Handle& handle);  // of another process
 std::set<std::pair<u64, bool>> take_lock_owners(HandleId id, Handle& handle);
 // Releases all locks of the owner on the file. Tries until that is done or the session is over.
 Task<void> release_lock(ClusterSession* session, FilePtr file, u64 owner, bool flock);

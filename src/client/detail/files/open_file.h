@@ -23,6 +23,7 @@ namespace claudefs::client {
 struct Failures {
   u64 count = 0;
   Error last;
+  u64 recorded = 0;  // the count in the records of the handles
   void add(Error error) {
     ++count;
     last = std::move(error);
@@ -48,6 +49,7 @@ struct OpenFile {
   // True if bytes that are not written yet may be dropped at the last close, since nobody can read them any
   // more.
   bool is_lost_at_close() const { return unlinked && !in_trash && only_ours; }
+  FileBasis basis() const;
   bool is_closed_and_unlinked() const { return unlinked && handles == 0; }
   // True if a commit was refused only because this client's own removal of the closed file overtook it.
   bool is_purged(const Error& refusal) const {
@@ -90,7 +92,6 @@ struct OpenFile {
   // locked the file. Dirty ones would overwrite its bytes, so they go to `stale_pages` for recovery.
   u32 dropping_pages = 0;
   DirtySet stale_pages;
-  bool divert_stale_pages(u64 offset, const Buffer& pages);  // false: they are current
 
   struct WriteBackState {
     explicit WriteBackState(runtime::Executor& executor) : lock(executor), moved(executor) {}
@@ -106,6 +107,7 @@ struct OpenFile {
     bool replayed = false;  // a replay has taken over what the last write-back was to commit
     BufferRequest request;
     bool is_one_write = false;  // `flushing` is a write that waits for its commit; not shown before that
+    CallId call;                // of that write
   } write_back;
 
   struct RangeLease {                    // see RangeLeases
@@ -169,6 +171,7 @@ struct Handle {
   WritePattern pattern = {};
   std::optional<Error> close_failure = {};  // see FileSystem::flush_inherited
   ReadStride stride = {};
+  std::set<std::pair<u64, bool>> unlocking = {};  // former `lock_owners`, until their release has ended
 };
 
 }  // namespace claudefs::client

@@ -19,11 +19,29 @@ void OpenFile::learn(const Inode& inode) {
     extents.reset(inode.data_version);
 }
 
-bool OpenFile::divert_stale_pages(u64 offset, const Buffer& pages) {
-  if (dropping_pages == 0) return false;
-  stale_pages.write(offset, pages);
-  failures.add({Errc::io_error, "another client changed the mapped file during an outage"});
+FileBasis OpenFile::basis() const {
+  FileBasis out = FileBasis::of(attributes);
+  if (range_lease.held) out.unwritten = {attributes.extent_generation, attributes.size, {}};
+  return out;
+}
+
+bool OpenFiles::divert_stale_pages(OpenFile& file, u64 offset, const Buffer& pages) {
+  if (file.dropping_pages == 0) return false;
+  file.stale_pages.write(offset, pages);
+  common_.recorder.wrote(file.id(), offset, pages, {});
+  add_failure(file, {Errc::io_error, "another client changed the mapped file during an outage"});
   return true;
+}
+
+void OpenFiles::add_failure(OpenFile& file, const Error& error) {
+  file.failures.add(error);
+  common_.recorder.file_changed(file.id());
+}
+
+void OpenFiles::drop_flushing(OpenFile& file) {
+  if (!file.flushing.empty()) common_.recorder.buffer_changed(file.id());
+  file.flushing.clear();
+  recount(file);
 }
 
 OpenFiles::OpenFiles(Common common, ClusterSession& session, LeaseCache& leases, const ShardLeaders& leaders,
@@ -60,6 +78,8 @@ Handle& OpenFiles::adopt_handle(HandleId handle, const Inode& inode, OpenFlags f
     file->learn(inode);
   }
   ++file->handles;
+  common_.recorder.handle_changed(handle);
+  if (flags.write) common_.recorder.file_changed(inode.id);
   if (flags.write && file->writers++ == 0) file->told_open = false;  // it was reported as open for reading
   return handles_.emplace(handle, Handle{file, flags, file->failures.count}).first->second;
 }
@@ -93,9 +113,11 @@ void OpenFiles::remove_handle(HandleId handle) {
   if (handles_.at(handle).flags.write) {
     common_.end_loan(file->id());
     --file->writers;
+    common_.recorder.file_changed(file->id());
   }
   const bool had_lost_locks = handles_.at(handle).locks_lost;
   handles_.erase(handle);
+  common_.recorder.erase(RecordKind::handle, handle.value);
   const auto has_lost_locks = [&](const auto& other) {
     return other.second.file == file && other.second.locks_lost;
   };
@@ -152,6 +174,7 @@ Result<void> OpenFiles::take_failure(HandleId handle) {
   TRY_ASSIGN(Handle* const found, find_handle(handle));
   if (found->failures_seen == found->file->failures.count) return {};
   found->failures_seen = found->file->failures.count;
+  common_.recorder.handle_changed(handle);
   return fail(found->file->failures.last);
 }
 
@@ -184,9 +207,7 @@ void OpenFiles::take_buffers(SessionId expired, Pending& pending) {
     }
     buffer.conflicts = !file->stale_pages.empty();
     if (buffer.conflicts) buffer.dirty.absorb_below(std::exchange(file->stale_pages, {}));
-    FileBasis& basis = pending.files.try_emplace(inode, FileBasis::of(file->attributes)).first->second;
-    if (file->range_lease.held)
-      basis.unwritten = {file->attributes.extent_generation, file->attributes.size, {}};
+    pending.files.try_emplace(inode, file->basis()).first->second.unwritten = file->basis().unwritten;
     if (buffer.dirty.empty() && buffer.flushing.empty() && buffer.attribute_changes.empty()) continue;
     pending.buffers.emplace(inode, std::move(buffer));
     recount(*file);
@@ -204,7 +225,7 @@ std::vector<meta::RangeLease> OpenFiles::range_leases_in(ShardId shard) const {
 
 void OpenFiles::fail_file(OpenFile& file, const Error& error) {
   common_.end_loan(file.id());
-  file.failures.add(error);
+  add_failure(file, error);
   held_.loss_is_known(file.id());
   // What the servers say of the file is older than what is known here, and is right all the same.
   file.attributes.data_version = 0;
@@ -213,6 +234,8 @@ void OpenFiles::fail_file(OpenFile& file, const Error& error) {
 }
 
 void OpenFiles::drop_what_is_not_committed() {
+  common_.recorder.all_handles_changed();
+  for (const auto& [inode, file] : files_) common_.recorder.buffer_changed(inode);
   forget_session();
   for (auto& [inode, file] : files_) {
     if (file->dirty.empty() && file->changes.empty()) continue;  // a write-back under way finds out by itself
@@ -244,7 +267,9 @@ void OpenFiles::learn_listed(u64 started, const meta::ReadDirectoryReply& page) 
 Inode OpenFiles::present(const Inode& inode) {
   const FilePtr file = find(inode.id);
   if (file == nullptr) return read_times_.shown(inode);
+  const u64 version = file->attributes.data_version;
   file->learn(inode);
+  if (file->attributes.data_version != version) common_.recorder.file_changed(inode.id);
   return visible(*file);
 }
 
@@ -274,6 +299,7 @@ void OpenFiles::note_own_change(Inode inode, u64 before) {
     // The commit of a closed file may come to the shard before an unlink that was answered earlier.
     if (file->unlinked && held_.has_unlinked(inode.id)) inode.nlink = 0;
     file->learn(inode);
+    common_.recorder.file_changed(inode.id);
   }
   leases_.now_is(inode);
   pages_.changed_here(inode.id, before, inode.data_version);
@@ -284,6 +310,7 @@ void OpenFiles::note_nlink(InodeId inode, u32 nlink, bool in_trash) {
   if (file == nullptr) return;
   file->attributes.nlink = nlink;
   file->unlinked = nlink == 0;
+  common_.recorder.file_changed(inode);
   file->in_trash = in_trash && !CFS_MUTANT(client_forgets_trashed_bytes);
   drop_if_idle(file);
 }
@@ -293,6 +320,7 @@ bool OpenFiles::owns_flushing(const OpenFile& file) const {
 }
 
 void OpenFiles::recount(OpenFile& file) {
+  common_.recorder.file_changed(file.id());
   const u64 now = file.buffered_bytes();
   dirty_bytes_ += now - file.counted_dirty;
   const bool less = now < file.counted_dirty;

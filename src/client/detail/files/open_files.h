@@ -55,6 +55,10 @@ class OpenFiles {
   // The file is not as programs were told. Its handles report `error`, and what is cached of it is dropped.
   void fail_file(OpenFile& file, const Error& error);
 
+  bool divert_stale_pages(OpenFile& file, u64 offset, const Buffer& pages);  // false: they are current
+  void add_failure(OpenFile& file, const Error& error);
+  void drop_flushing(OpenFile& file);
+
   // Takes an inode from the answer to a question asked at `started`. Returns it as this client shows it, or a
   // newer one.
   Inode learn(u64 started, const Inode& inode);

@@ -176,12 +176,21 @@ void KernelTrust::inherit(const std::vector<InodeId>& known) {
     inherited_.insert(inode);
     files_.give_pages(inode);
     given_[inode].attributes_until = now + meta::kLeaseTrusted;
-    given_[inode].names_until = given_[inode].unlisted_until = now + kNameTrusted + kJiffyRounding;
+    if (meta::may_be_directory(inode))
+      given_[inode].names_until = given_[inode].unlisted_until = now + kNameTrusted + kJiffyRounding;
   }
   // Pages are trusted without a limit. A new leader would not know of the lease, and ask nobody.
   for (const InodeId inode : known) {
     files_.doubt_size(inode);
     files_.mark_stale(inode);
+  }
+}
+
+void KernelTrust::inherit_closed(const std::vector<InodeId>& known) {
+  constexpr u64 kNoVersion = UINT64_MAX;
+  for (const InodeId inode : known) {
+    files_.give_pages(inode);
+    files_.retain(inode, kNoVersion);
   }
 }
 

@@ -66,6 +66,9 @@ class KernelTrust {
   std::vector<InodeId> known() const;
   void inherit(const std::vector<InodeId>& known);
   Task<void> forget_inherited(InodeId inode);
+  // After a crash: any of these may have old pages, which go at its next open.
+  void inherit_closed(const std::vector<InodeId>& known);
+  Task<void> forget_all_attributes() { return kernel_->forget_all_attributes(); }
   void lease_ended(InodeId inode) {  // nothing is trusted under it any more
     given_.erase(inode);
     files_.doubt_size(inode);

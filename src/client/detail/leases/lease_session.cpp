@@ -22,7 +22,7 @@ Task<Result<net::Reply>> nothing() { co_return net::Reply{wire::encode(net::Empt
 
 LeaseSession::LeaseSession(Common common, net::Client* rpc, net::MethodTable* pushes, ClusterSession& session,
                            LeaseCache& leases, LeaseClock& clock, ShardLeaders& leaders,
-                           const OpenFiles& files, SharedLeases& shared)
+                           const OpenFiles& files, SharedLeases& shared, InheritedLeases& inherited)
     : common_(common),
       rpc_(rpc),
       session_(session),
@@ -31,6 +31,7 @@ LeaseSession::LeaseSession(Common common, net::Client* rpc, net::MethodTable* pu
       leaders_(leaders),
       files_(files),
       shared_(shared),
+      inherited_(inherited),
       lock_released_(common.env.executor()) {
   if (pushes == nullptr) return;
   pushes->add(meta::LockReleased::kMethod, [this](net::Request) {
@@ -47,6 +48,7 @@ LeaseSession::LeaseSession(Common common, net::Client* rpc, net::MethodTable* pu
 Task<void> LeaseSession::keep_alive() {
   while (!common_.stopping.is_set()) {
     leaders_.begin_round();
+    common_.recorder.commit();  // a successor must not rely on the leases that go back
     if (asking_.empty()) giving_back_ = leases_.take_released(kReleaseAtOnce);
     if (session_.router().shard_count() != 0) send_keep_alives();
     co_await leaders_.wait_for_next_round(common_.env.now() + meta::kKeepAliveEvery);
@@ -111,7 +113,7 @@ Task<void> LeaseSession::keep_alive_at(NodeId node, std::string address) {
       leader.trusted_until = std::max(leader.trusted_until, sent + trusted());
     } else if (!leader.reclaiming) {
       leader.reclaiming = true;
-      common_.scope.spawn(reclaim(shard.shard, shard.term, sent));
+      common_.scope.spawn(reclaim(shard.shard, shard.term, sent, shard.reclaim));
     }
   }
   // The session attached while this keep-alive was under way. Its leases there count only after another one.
@@ -129,11 +131,18 @@ runtime::Duration LeaseSession::trusted() const {
                                                   : meta::trusted_for(common_.options.silent_after);
 }
 
-Task<void> LeaseSession::reclaim(ShardId shard, Term term, runtime::Instant sent) {
+Task<void> LeaseSession::reclaim(ShardId shard, Term term, runtime::Instant sent, bool is_awaited) {
   const SessionId session = session_.id();
+  // The new leader will not recall what a dead process gave to the kernel.
+  if (is_awaited && inherited_.exist) co_await inherited_.names_expired.wait();
   const Term old = leaders_.of(shard).term;
-  const std::vector<cluster::LeaseGrant> held = leases_.granted_in(shard, old);
+  std::vector<cluster::LeaseGrant> held = leases_.granted_in(shard, old);
   std::vector<meta::RangeLease> ranges = files_.range_leases_in(shard);
+  const std::size_t own = held.size();
+  for (const InodeId inode : inherited_.for_writing)
+    if (inode.shard() == shard) held.push_back({inode, LeaseMode::write});
+  for (const meta::RangeLease& lease : inherited_.ranges)
+    if (lease.inode.shard() == shard) ranges.push_back(lease);
   Result<meta::Nothing> done;
   for (std::size_t at = 0;; at += kReclaimAtOnce) {
     meta::ReclaimSharedLeases message;
@@ -158,6 +167,7 @@ Task<void> LeaseSession::reclaim(ShardId shard, Term term, runtime::Instant sent
     if (done.error().code == Errc::fenced) (void)co_await session_.renew(session).result();
     co_return;  // otherwise the next keep-alive tries again
   }
+  held.resize(own);
   leases_.reclaimed(held, old, term);
   leader.term = term;
   leader.trusted_until = std::max(leader.trusted_until, sent + trusted());
@@ -165,6 +175,8 @@ Task<void> LeaseSession::reclaim(ShardId shard, Term term, runtime::Instant sent
 }
 
 void LeaseSession::session_ended() {
+  inherited_.for_writing.clear();
+  inherited_.ranges.clear();
   routes_.forget_all();
   giving_back_.clear();
   note_lock_released();

@@ -6,6 +6,7 @@
 #include "client/detail/files/open_files.h"
 #include "client/detail/leases/lease_cache.h"
 #include "client/detail/leases/shared_leases.h"
+#include "client/detail/recovery/inherited_leases.h"
 #include "client/detail/session/keep_alive_routes.h"
 #include "client/detail/session/session.h"
 
@@ -15,7 +16,7 @@ class LeaseSession {
  public:
   LeaseSession(Common common, net::Client* rpc, net::MethodTable* pushes, ClusterSession& session,
                LeaseCache& leases, LeaseClock& clock, ShardLeaders& leaders, const OpenFiles& files,
-               SharedLeases& shared);
+               SharedLeases& shared, InheritedLeases& inherited);
   bool has_connection() const { return rpc_ != nullptr; }
   Task<void> keep_alive();    // runs until the file system stops
   Task<void> first_answer();  // to a keep-alive; the servers' time is known from then on
@@ -31,7 +32,7 @@ class LeaseSession {
  private:
   void send_keep_alives();
   Task<void> keep_alive_at(NodeId node, std::string address);
-  Task<void> reclaim(ShardId shard, Term term, runtime::Instant sent);
+  Task<void> reclaim(ShardId shard, Term term, runtime::Instant sent, bool is_awaited);
   runtime::Duration trusted() const;
   void note_lock_released() {
     ++locks_released_;
@@ -46,6 +47,7 @@ class LeaseSession {
   ShardLeaders& leaders_;
   const OpenFiles& files_;
   SharedLeases& shared_;
+  InheritedLeases& inherited_;
   std::vector<meta::KeepAlive::Release> giving_back_;  // leases given back, their leaders are being told now
   KeepAliveRoutes routes_;
   std::set<NodeId> asking_;

@@ -31,7 +31,7 @@ bool retain_pages(OpenFiles& files, KernelTrust& kernel, InodeId inode) {
 Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
                  LeaseClock& clock, KernelTrust& kernel, OpenFiles& files, PurgeGuard& purge_guard,
                  WriteLeases& write_leases, WriteBack& write_back, Delegations& held, Promises& promises,
-                 SharedLeases& shared)
+                 SharedLeases& shared, InheritedLeases& inherited)
     : common_(common),
       session_(session),
       leases_(leases),
@@ -43,7 +43,8 @@ Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& sessio
       write_back_(write_back),
       held_(held),
       promises_(promises),
-      shared_(shared) {
+      shared_(shared),
+      inherited_(inherited) {
   if (pushes == nullptr) return;
   pushes->add(meta::Recall::kMethod, [this](net::Request request) { return on_recall(std::move(request)); });
   pushes->add(meta::RecallIdle::kMethod, std::bind_front(&Recalls::on_bulk_recall, this));
@@ -61,8 +62,10 @@ Task<Result<net::Reply>> Recalls::on_recall(net::Request request) {
 }
 
 Task<void> Recalls::obey_and_catch_up(meta::Recall recall) {
+  co_await inherited_.before_recall(recall.inode);
   co_await obey(recall);
   co_await kernel_.catch_up();
+  common_.recorder.commit();  // a successor must not rely on the lease
 }
 
 Task<void> Recalls::obey(meta::Recall recall) {
@@ -115,6 +118,7 @@ bool Recalls::is_idle(InodeId file) {
 }
 
 Task<void> Recalls::return_idle(meta::RecallIdle recall, std::shared_ptr<meta::RecallIdle::Reply> reply) {
+  co_await inherited_.before_recall({});
   ++leases_.counts().recalls;
   const LeaseMode left = recall.keep_read ? LeaseMode::read : LeaseMode::none;
   for (const InodeId file : recall.files) {
@@ -130,6 +134,7 @@ Task<void> Recalls::return_idle(meta::RecallIdle recall, std::shared_ptr<meta::R
     ++leases_.counts().returned_in_bulk;
   }
   co_await kernel_.catch_up();
+  common_.recorder.commit();
 }
 
 Task<void> Recalls::return_ranges(FilePtr file) {

@@ -5,6 +5,7 @@
 #include "client/detail/files/purge_guard.h"
 #include "client/detail/leases/promises.h"
 #include "client/detail/leases/write_leases.h"
+#include "client/detail/recovery/inherited_leases.h"
 #include "client/detail/write/write_back.h"
 #include "meta/bulk_recall.h"
 
@@ -15,7 +16,7 @@ class Recalls {
   Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
           LeaseClock& clock, KernelTrust& kernel, OpenFiles& files, PurgeGuard& purge_guard,
           WriteLeases& write_leases, WriteBack& write_back, Delegations& held, Promises& promises,
-          SharedLeases& shared);
+          SharedLeases& shared, InheritedLeases& inherited);
 
   // Has everything written back, and uses no lease any more. The leaders still count on them, and will ask.
   Task<void> leave_all();
@@ -43,6 +44,7 @@ class Recalls {
   Delegations& held_;
   Promises& promises_;
   SharedLeases& shared_;
+  InheritedLeases& inherited_;
 };
 
 }  // namespace claudefs::client

@@ -1,6 +1,8 @@
 #include <algorithm>
 
+#include "base/mutant.h"
 #include "client/detail/loans/loan_table.h"
+#include "client/detail/recovery/records.h"
 #include "client/kernel_caches.h"
 #include "meta/nfs_locks.h"
 #include "meta/operations.h"
@@ -27,6 +29,7 @@ bool use_loan(LoanTable& table, runtime::Instant now, LoggedUse use, Accept acce
     const std::lock_guard lock(table.lock);
     if (!use.file->is_valid(now) || (use.name && !use.name->place->is_valid(now))) return false;
     if (table.log.size() >= kMaxLoggedUses || !accept(*use.file, use)) return false;
+    if (use.record) table.records->publish(use.record);
     table.log.push_back(std::move(use));
     if (std::exchange(table.is_watched, true)) return true;
   }
@@ -218,6 +221,12 @@ std::optional<Opened> Borrower::open(const Requester& by, InodeId inode, const O
     if (file.due_reads != 0) return false;
     opened.inode.accessed = file.accessed;
     opened.handle = use.handle = HandleId{++table_->last_handle};
+    if (RecordStore* const records = table_->records.get()) {
+      const SavedHandle saved{.file = {use.handle, inode, true, false, flags.execute},
+                              .call = by.call,
+                              .keep_access_time = flags.keep_access_time};
+      use.record = records->prepare(RecordKind::handle, wire::encode(saved));
+    }
     opened.keep_cache = std::exchange(file.has_pages, true) && (flags.keep_access_time || !file.read_is_due);
     return true;
   });
@@ -264,10 +273,15 @@ bool Borrower::write(const Requester& by, InodeId inode, HandleId handle, u64 of
   if (data.empty() || offset > meta::kFileSizeMax || data.size() > meta::kFileSizeMax - offset) return false;
   LoggedUse logged{.kind = UseKind::write, .by = by, .file = table_->files.find(inode.value)};
   logged.bytes = data.size();
+  Record record;
+  if (table_->records && logged.file != nullptr && logged.file->is_for_writing)
+    record = table_->records->prepare(RecordKind::write, wire::encode(SavedWrite{inode, offset, by.call}),
+                                      {&data, 1});
   return use_loan(*table_, env_.now(), std::move(logged), [&](FileLoan& file, const LoggedUse&) {
     if (file.credit < data.size() || std::ranges::count(file.writers, handle) == 0) return false;
     file.credit -= data.size();
-    file.writes.push_back({handle, offset, data});
+    if (record && !CFS_MUTANT(recovery_misses_lent_write)) table_->records->publish(record);
+    file.writes.push_back({handle, offset, data, std::move(record)});
     return true;
   });
 }
@@ -279,9 +293,10 @@ bool Borrower::flush(const Requester& by, InodeId inode) {
 
 bool Borrower::release(const Requester& by, InodeId inode, HandleId handle) {
   owner_.check();
-  return use_loan(
-      *table_, env_.now(),
-      {.kind = UseKind::release, .by = by, .file = table_->files.find(inode.value), .handle = handle});
+  LoggedUse logged{
+      .kind = UseKind::release, .by = by, .file = table_->files.find(inode.value), .handle = handle};
+  if (table_->records) logged.record = table_->records->prepare(RecordKind::closed_handle, handle.value);
+  return use_loan(*table_, env_.now(), std::move(logged));
 }
 
 }  // namespace claudefs::client

@@ -42,6 +42,7 @@ std::shared_ptr<LoanTable> Lender::begin(LoanUser& user) {
   woken_ = std::make_shared<runtime::Condition>(env_.executor());
   contents_.emplace(kLentContentBytes + 2 * state_.session.chunk_io()->pieces_bytes());
   table_ = std::make_shared<LoanTable>();
+  table_->records = state_.options.records;
   table_->last_handle = kFirstLentHandle + state_.files.last_handle();
   table_->wake_lender = [main = &env_.executor(), woken = std::weak_ptr(woken_)] {
     main->post_remote([woken] {
@@ -160,6 +161,10 @@ bool Lender::lend_name(InodeId directory, const std::string& name, InodeId inode
   Lent* const lent = lend_file(inode);
   if (lent == nullptr || !user_->may_lend_name(directory, name, inode)) return false;
   if (const auto& old = lent->name) table_->names.erase(LoanTable::key_of(old->parent, old->name), old.get());
+  if (table_->records && !lent->known && !user_->kernel_has(inode)) {
+    lent->known = table_->records->prepare(RecordKind::known_inode, inode.value);
+    table_->records->publish(lent->known);
+  }
   lent->name = std::make_shared<const NameLoan>(NameLoan{directory, name, place.place, lent->file});
   table_->names.set(LoanTable::key_of(directory, name), lent->name);
   return true;
@@ -382,6 +387,7 @@ void Lender::apply_open(const LoggedUse& use) {
   OpenFlags flags;
   flags.keep_access_time = use.keep_access_time;
   flags.execute = use.execute;
+  flags.call = use.by.call;
   (void)state_.files.next_handle();
   OpenFile& file = *state_.files.adopt_handle(use.handle, inode, flags).file;
   file.attributes.accessed = std::max(file.attributes.accessed, use.file->accessed);
@@ -427,7 +433,8 @@ void Lender::apply_writes(Lent& lent) {
     file->range_lease.useful = true;
     lent.credit -= range.length;
     credit_ -= range.length;
-    state_.write_back.add_to_buffer(*file, range.offset, std::move(write.data), false);
+    state_.write_back.add_to_buffer(*file, range.offset, std::move(write.data), false,
+                                    std::move(write.record));
     kernel.note_write(file->id(), range.offset + range.length);
   }
   buffered_.push_back(file);

@@ -66,6 +66,7 @@ class Lender final : public Lending {
     std::size_t batch = 0;
     std::shared_ptr<FileLoan> file;  // or this
     std::shared_ptr<const NameLoan> name;
+    Record known;  // from the first loan of a name, the kernel may have the inode
     FilePtr written;
     std::list<WriteSpace> space;
     u64 credit = 0;  // that has not become dirty bytes yet

@@ -13,6 +13,7 @@
 #include "client/detail/read/extent_cache.h"
 #include "client/detail/read/read_sequences.h"
 #include "client/loans.h"
+#include "client/record_store.h"
 #include "data/chunk_reactors.h"
 #include "runtime/thread_lock.h"
 
@@ -49,6 +50,7 @@ struct LentWrite {
   HandleId handle;
   u64 offset = 0;
   Buffer data;
+  Record record;
 };
 
 struct FileLoan : Loan {
@@ -90,6 +92,7 @@ struct LoggedUse {
   u64 offset = 0, bytes = 0;
   bool is_short = false, fills_pages = false, was_due = false;
   bool keep_access_time = false, execute = false;
+  Record record = {};  // of an open or a release, until it is applied
 };
 
 class LoanTable {
@@ -129,6 +132,7 @@ class LoanTable {
     return std::hash<std::string>()(name) ^ parent.value * 0xc2b2ae3d27d4eb4fULL;
   }
 
+  std::shared_ptr<RecordStore> records;  // may be null; first, because the rest has records
   Index<FileLoan> files;
   Index<const NameLoan> names;
   std::function<void()> wake_lender;  // from any reactor

@@ -27,7 +27,8 @@ class Names {
   Task<Result<Placed<typename Op::Reply>>> ask(Op op, InodeId Op::* parent, std::string name);
   // Sends a change of a name, like ask().
   template <class Op>
-  Task<Result<Placed<typename Op::Reply>>> change(Op op, InodeId Op::* parent, std::string name);
+  Task<Result<Placed<typename Op::Reply>>> change(Op op, InodeId Op::* parent, std::string name,
+                                                  CallId call = {});
 
   // For operations that these two cannot send: aim() says where to ask for a name. If the answer is an error
   // and look_again() returns true, nothing has happened and the name is somewhere else: call aim() again.
@@ -91,7 +92,8 @@ Task<Result<Names::Placed<typename Op::Reply>>> Names::ask(Op op, InodeId Op::* 
 }
 
 template <class Op>
-Task<Result<Names::Placed<typename Op::Reply>>> Names::change(Op op, InodeId Op::* parent, std::string name) {
+Task<Result<Names::Placed<typename Op::Reply>>> Names::change(Op op, InodeId Op::* parent, std::string name,
+                                                              CallId call) {
   const InodeId directory = op.*parent;
   for (int attempt = 1;; ++attempt) {
     const Asked asked = aim(directory, name);
@@ -102,7 +104,7 @@ Task<Result<Names::Placed<typename Op::Reply>>> Names::change(Op op, InodeId Op:
       const LeaseCache::OwnChange change(leases_, asked.place, LeaseCache::Of::names);
       out.started = leases_.now();
       leases_.now_unknown(asked.place, name);
-      out.reply = co_await session_.command(asked.place.shard(), op).result();
+      out.reply = co_await session_.command(asked.place.shard(), op, call).result();
     }
     if (out.reply) co_return out;
     const bool again = co_await look_again(out.reply.error(), attempt, asked);

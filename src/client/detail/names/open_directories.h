@@ -13,6 +13,7 @@ namespace claudefs::client {
 struct DirectoryHandle {
   InodeId inode{};
   InodeId parent{};
+  CallId call;  // that opened it
   bool keep_access_time = false;
   std::vector<DirectoryEntry> page;  // the entries that follow `page_after`
   u64 page_after = 0;
@@ -32,11 +33,11 @@ struct OpenDirectories {
   // With their last attributes: stat(".") shows these. Kept until the kernel forgets them. Without a kernel
   // nobody does, so their number is limited.
   std::map<InodeId, Inode> removed;
-  void note_removed(const Inode& inode) {
+  InodeId note_removed(const Inode& inode) {  // returns the one that has made room, or 0
     constexpr std::size_t kMost = 65536;
-    if (inode.type != FileType::directory) return;
-    if (removed.size() >= kMost) removed.erase(removed.begin());
+    const InodeId dropped = removed.size() >= kMost ? removed.extract(removed.begin()).key() : InodeId{};
     removed[inode.id] = inode;
+    return dropped;
   }
 };
 

@@ -20,6 +20,11 @@ struct StepBasis {
   // The request itself, if the step is a plan that is valid only under leases.
   u16 request_kind = 0;
   Buffer request;
+  InodeId shared_directory{};  // of which only the name was delegated
+  static auto fields(auto& self) {
+    return field_list(self.targets[0], self.targets[1], self.raises_version, self.request_kind, self.request,
+                      self.shared_directory);
+  }
 };
 
 struct FileBasis {
@@ -27,6 +32,9 @@ struct FileBasis {
   meta::Caller owner;
   bool linked = false;                                  // it has a name, and no pending change removes one
   std::optional<meta::UnwrittenRanges> unwritten = {};  // set if it was written under a range lease
+  static auto fields(auto& self) {
+    return field_list(self.data_version, self.owner, self.linked, self.unwritten);
+  }
   static FileBasis of(const meta::Inode& file) {
     return {file.data_version, {file.uid, file.gid, {}}, file.nlink != 0};
   }
@@ -46,6 +54,10 @@ struct BufferRequest {
   std::vector<DirtySet::Run> committed;
   std::size_t attribute_changes = 0;
   std::optional<u64> truncated_to;
+  static auto fields(auto& self) {
+    return field_list(self.sequence, self.data_version, self.committed, self.attribute_changes,
+                      self.truncated_to);
+  }
 };
 
 // What an open or just closed file had buffered.
@@ -65,6 +77,7 @@ struct PendingChange {
   StepBasis basis;
   std::shared_ptr<const std::vector<Buffer>> chunks;  // of a commit, unless it refers to another file's
   InDoubt in_doubt;
+  u64 record = 0;  // in a ReplayLog: the number of its record; 0: it has none yet
   u16 kind() const { return basis.request_kind != 0 ? basis.request_kind : step.kind; }
   const Buffer& body() const { return basis.request_kind != 0 ? basis.request : step.body; }
 };

@@ -216,6 +216,36 @@ void ReplayLog::pop_conflict() {
   changes_.pop_front();
 }
 
+// Changes without a record are at the front, where they have replaced one, or at the back.
+void ReplayLog::record(Recorder& recorder, SavedReplay& saved, u64 keep_from) {
+  const auto put = [&](PendingChange& change, u64 number) {
+    change.record = number;
+    const SavedStep step{number,        change.shard, change.step,
+                         change.inodes, change.basis, change.chunks != nullptr};
+    recorder.set(RecordKind::replay_step, number,
+                 put_step(recorder.store(), RecordKind::replay_step, step, change.chunks.get()));
+  };
+  const auto first = std::ranges::find_if(changes_, &PendingChange::record);
+  u64 number = first == changes_.end() ? last_record_ + 1 : first->record;
+  recorder.erase_below(RecordKind::replay_step, keep_from != 0 ? keep_from : number);
+  if (first != changes_.end())
+    for (auto at = first; at != changes_.begin();) put(*--at, --number);
+  auto unrecorded = changes_.end();
+  while (unrecorded != changes_.begin() && std::prev(unrecorded)->record == 0) --unrecorded;
+  for (; unrecorded != changes_.end(); ++unrecorded) put(*unrecorded, ++last_record_);
+  saved.files = files_;
+  saved.conflicts.assign(conflicts_.begin(), conflicts_.end());
+  saved.contested = contested_;
+}
+
+void ReplayLog::restore(const SavedReplay& saved, std::deque<PendingChange> changes) {
+  changes_ = std::move(changes);
+  if (!changes_.empty()) last_record_ = changes_.back().record;
+  files_ = saved.files;
+  conflicts_.insert(saved.conflicts.begin(), saved.conflicts.end());
+  contested_ = saved.contested;
+}
+
 meta::Caller ReplayLog::owner_of(const PendingChange& change) const {
   const auto file = files_.find(change.inodes.front());
   if (file != files_.end() && !changes_names(change.kind())) return file->second.owner;

@@ -4,6 +4,8 @@
 #include <deque>
 #include <set>
 
+#include "client/detail/recovery/recorder.h"
+#include "client/detail/recovery/records.h"
 #include "client/detail/replay/pending.h"
 
 namespace claudefs::client {
@@ -28,6 +30,7 @@ class ReplayLog {
   bool split_front();
   void replace_front(const std::vector<PendingChange>& with) {
     changes_.insert(changes_.erase(changes_.begin()), with.begin(), with.end());
+    for (std::size_t i = 0; i < with.size(); ++i) changes_[i].record = 0;
   }
   // No further change of the inode is replayed, except for the release of locks.
   void mark_conflict(InodeId inode) { conflicts_.insert(inode); }
@@ -38,6 +41,10 @@ class ReplayLog {
   }
   meta::Caller owner_of(const PendingChange& change) const;
 
+  // For crash recovery. `keep_from`: the record of a change that has left the log and is still needed, or 0.
+  void record(Recorder& recorder, SavedReplay& saved, u64 keep_from);
+  void restore(const SavedReplay& saved, std::deque<PendingChange> changes);
+
  private:
   void add_buffer(InodeId file, PendingBuffer buffer, bool request_applied);
   bool writes_records(const PendingChange& change) const;
@@ -47,7 +54,8 @@ class ReplayLog {
   std::map<InodeId, FileBasis> files_;  // as they are before `changes_`, unless another client changed them
   std::set<InodeId> conflicts_;
   // The number of a shared file's records that conflict. Its other records are still replayed.
-  std::map<InodeId, std::size_t> contested_;
+  std::map<InodeId, u64> contested_;
+  u64 last_record_ = u64{1} << 32;  // leaves room for the changes that replace the first
 };
 
 // The file whose content the request changes, locks or removes. `targets` as in StepBasis. 0: none.

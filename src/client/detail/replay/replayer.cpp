@@ -51,6 +51,74 @@ std::string conflict_reason(const Error& error) {
 void Replayer::start(Expired expired) {
   const bool is_first = run_ == nullptr;
   if (is_first) run_.reset(new Run{.paths = ReplayPaths(session_, names_)});
+  // This process may not have heard yet where its predecessor had attached.
+  if (run_->is_inherited) {
+    std::set<ShardId> shards = run_->shards;
+    for (const InodeId file : expired.unlinked) shards.insert(file.shard());
+    shards.insert(expired.shards.begin(), expired.shards.end());
+    expired.shards.assign(shards.begin(), shards.end());
+  }
+  add(std::move(expired));
+  if (is_first) common_.scope.spawn(run());
+}
+
+void Replayer::start(Inherited inherited) {
+  CFS_CHECK(run_ == nullptr);
+  run_.reset(new Run{.paths = ReplayPaths(session_, names_), .is_inherited = true});
+  run_->log.restore(inherited.replay, std::move(inherited.changes));
+  run_->changes = run_->log.changes().size();
+  for (const PendingChange& change : run_->log.changes()) run_->shards.insert(change.shard);
+  add(std::move(inherited.left));
+  for (const SavedReplay::Session& saved : inherited.replay.sessions) {
+    Expired& each = saved.id == SessionId{} ? run_->expired.front() : run_->expired.emplace_back();
+    each.session = saved.id;
+    each.shards = saved.shards;
+    each.locked = saved.locked;
+    each.unlinked = saved.unlinked;
+    each.mapped = saved.mapped;
+    each.removed.insert(saved.removed.begin(), saved.removed.end());
+    for (const auto& [inode, name] : saved.names) each.names.try_emplace(inode, name.directory, name.name);
+  }
+  common_.scope.spawn(run());
+}
+
+void Replayer::record() {
+  Recorder& recorder = common_.recorder;
+  if (!recorder) return;
+  if (run_ == nullptr) {
+    recorder.erase(RecordKind::replay, 0);
+    return recorder.erase_below(RecordKind::replay_step, UINT64_MAX);
+  }
+  SavedReplay saved;
+  for (const Expired& each : run_->expired) {
+    saved.sessions.push_back({each.session,
+                              each.shards,
+                              each.locked,
+                              each.unlinked,
+                              each.mapped,
+                              {each.removed.begin(), each.removed.end()}});
+    for (const auto& [inode, name] : each.names)
+      saved.sessions.back().names[inode] = {name.first, name.second};
+  }
+  run_->log.record(recorder, saved, run_->keeping);
+  recorder.set(RecordKind::replay, 0, wire::encode(saved));
+}
+
+// True while no session has expired: the changes are those of a dead process, whose leases last.
+bool Replayer::has_leases() const { return run_->is_inherited && run_->expired.size() == 1; }
+
+// A delegated name is not reclaimed from a new leader.
+std::vector<std::vector<ReplayLog::Precondition>> Replayer::preconditions(std::size_t count) const {
+  auto out = run_->log.preconditions(count);
+  for (std::size_t i = 0; i < count && has_leases(); ++i)
+    std::erase_if(out[i], [&](const ReplayLog::Precondition& each) {
+      return each.step.kind != meta::RequireName::kKind ||
+             run_->log.changes()[i].basis.shared_directory == InodeId{};
+    });
+  return out;
+}
+
+void Replayer::add(Expired expired) {
   for (const PendingChange& change : expired.pending.changes)
     for (const InodeId inode : change.inodes) run_->shards.insert(inode.shard());
   for (const auto& [file, buffer] : expired.pending.buffers) {
@@ -66,7 +134,6 @@ void Replayer::start(Expired expired) {
     (run_->shards.contains(shard) ? expired.shards : others).push_back(shard);
   common_.scope.spawn(events_.end_session(expired.session, std::move(others)));
   run_->expired.push_back(std::move(expired));
-  if (is_first) common_.scope.spawn(run());
 }
 
 Task<void> Replayer::run() {
@@ -82,6 +149,7 @@ Task<void> Replayer::run() {
   if (!done) {
     for (Expired& each : over->expired) {
       over->log.add(std::exchange(each.pending, {}), {});
+      each.records.clear();
       for (const InodeId file : each.locked) events_.locks_lost(file);
     }
     for (const PendingChange& change : over->log.changes())
@@ -95,7 +163,10 @@ Task<void> Replayer::run() {
 
 Task<Result<void>> Replayer::replay_all() {
   ReplayLog& log = run_->log;
+  const SessionId first_session = session_.id();
   for (std::size_t max = kReplayBatchMax;;) {
+    if (run_->is_inherited && !session_.replays() && session_.id() != first_session)
+      co_return fail(lost_with_session());
     while (run_->resumed < run_->expired.size()) co_await resume(&run_->expired[run_->resumed++]);
     if (log.changes().empty()) {
       co_await check_pages();
@@ -137,6 +208,11 @@ Task<Result<void>> Replayer::resume(Expired* expired) {
         &session_, shard, meta::ResumeSession{expired->session, requests_in_doubt(expired->pending, shard)}));
   auto replies = co_await runtime::join_all(common_.env.executor(), std::move(requests));
   std::set<InDoubt> applied;
+  if (expired->resolve) {
+    Resolved resolved = co_await expired->resolve(&expired->pending);
+    applied = std::move(resolved.applied);
+    run_->log.pop_applied(std::min(resolved.replayed, run_->log.changes().size()));
+  }
   std::vector<InodeId> revoked;
   for (std::size_t i = 0; i < replies.size(); ++i) {
     const ShardId shard = expired->shards[i];
@@ -147,6 +223,7 @@ Task<Result<void>> Replayer::resume(Expired* expired) {
       if (reply.all_revoked && file.shard() == shard) revoked.push_back(file);
   }
   run_->log.add(std::exchange(expired->pending, {}), applied);
+  expired->records.clear();
   run_->paths.learn(expired->names, run_->log.changes());
   for (const InodeId file : revoked) co_await lose_locks(file);
   co_return Result<void>();
@@ -185,7 +262,7 @@ Task<Result<void>> Replayer::send_batch(std::size_t count) {
     storing.push_back(with_stored_content(&session_, run_->log.changes()[i]));
   auto steps = co_await runtime::join_all(common_.env.executor(), std::move(storing));
   if (session_.id() != resumed) co_return fail(Errc::fenced);
-  const auto preconditions = run_->log.preconditions(count);
+  const auto preconditions = this->preconditions(count);
   meta::ApplySteps batch;
   for (std::size_t i = 0; i < count; ++i) {
     for (const ReplayLog::Precondition& each : preconditions[i]) batch.steps.push_back(each.step);
@@ -197,19 +274,20 @@ Task<Result<void>> Replayer::send_batch(std::size_t count) {
     }
     batch.steps.push_back(std::move(step));
   }
-  co_await session_.send_for_replay(run_->log.changes().front().shard, batch.kKind, wire::encode(batch));
+  co_await session_.send_for_replay(run_->log.changes().front().shard, batch.kKind, wire::encode(batch),
+                                    count);
   co_return Result<void>();
 }
 
 // The servers plan it anew. Its preconditions are in several shards, so they are checked just before.
 Task<Result<void>> Replayer::send_request() {
   const PendingChange& change = run_->log.changes().front();
-  const auto preconditions = run_->log.preconditions(1);
+  const auto preconditions = this->preconditions(1);
   for (const ReplayLog::Precondition& each : preconditions.front()) {
     const meta::ApplySteps check{{each.step}};
     co_await session_.send_for_replay(each.shard, check.kKind, wire::encode(check));
   }
-  co_await session_.send_for_replay(change.shard, change.kind(), change.body());
+  co_await session_.send_for_replay(change.shard, change.kind(), change.body(), 1);
   co_return Result<void>();
 }
 
@@ -233,8 +311,11 @@ Task<Result<void>> Replayer::keep_conflict(Error why) {
             co_await replay_request(&session_, target.shard(), meta::GetAttributes(target)).result())
       owner = FileBasis::of(found->inode).owner;
   owner = session_.known_as(owner);
+  record();
+  run_->keeping = run_->log.changes().front().record;
   run_->log.pop_conflict();
   if (change.kind() == meta::SetLock::kKind) {
+    run_->keeping = 0;
     co_await lose_locks(change.inodes.front());
     co_return Result<void>();
   }
@@ -258,6 +339,7 @@ Task<Result<void>> Replayer::keep_conflict(Error why) {
   else
     log::error("client", "a change can neither be replayed nor kept for recovery",
                {log::kv("change", line), log::kv("error", kept.error().to_string())});
+  run_->keeping = 0;
   if (!kept) run_->lost_change = line;
   const Error error = run_->lost_change.empty()
                           ? kept_for_recovery(place)

@@ -19,6 +19,10 @@ class Replayer {
   Replayer(Common common, ClusterSession& session, const Names& names, Events events)
       : common_(common), session_(session), names_(names), events_(std::move(events)) {}
 
+  struct Resolved {
+    std::set<InDoubt> applied;
+    std::size_t replayed = 0;  // so many changes from the front of the log were applied
+  };
   struct Expired {
     SessionId session{};
     std::vector<ShardId> shards;  // that it was attached to
@@ -28,9 +32,20 @@ class Replayer {
     std::vector<InodeId> mapped;               // files of which the kernel may have dirty pages
     std::map<InodeId, NameInDirectory> names;  // of open files
     std::set<InodeId> removed;                 // files that this client has closed and unlinked
+    Recorder::Records records;                 // of `pending`
+    // Set instead of `session` for what a dead process has left. That session may still live.
+    std::function<Task<Result<Resolved>>(Pending*)> resolve;
+  };
+  struct Inherited {
+    Expired left;
+    SavedReplay replay;  // these two: if the dead process was replaying
+    std::deque<PendingChange> changes;
   };
   // Other requests wait until the replay is over. If one is under way, it goes on under the new session.
   void start(Expired expired);
+  void start(Inherited inherited);
+  bool is_running() const { return run_ != nullptr; }
+  void record();  // before a commit
   u64 pending_changes() const { return run_ ? run_->changes : 0; }
   u64 pending_bytes() const { return run_ ? run_->bytes : 0; }
 
@@ -44,8 +59,13 @@ class Replayer {
     std::map<u32, RecoveryDirectory> recovery;  // by uid
     std::set<InodeId> lost_locks;
     std::string lost_change;  // could not be kept; later conflicts must not hide it
+    bool is_inherited = false;
+    u64 keeping = 0;  // the record of the conflict that is being kept for recovery
     u64 changes = 0, bytes = 0, replayed = 0, conflicts = 0;
   };
+  void add(Expired expired);
+  bool has_leases() const;
+  std::vector<std::vector<ReplayLog::Precondition>> preconditions(std::size_t count) const;
   Task<void> run();
   Task<Result<void>> replay_all();
   Task<Result<void>> resume(Expired* expired);

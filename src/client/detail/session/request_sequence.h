@@ -24,9 +24,10 @@ class RequestSequence {
     RequestSequence& of_;
     u64 value_;
   };
-  Number next() {
-    outstanding_.insert(++last_);
-    return Number(*this, last_);
+  Number next() { return adopt(++last_); }
+  Number adopt(u64 value) {
+    outstanding_.insert(value);
+    return Number(*this, value);
   }
 
   bool all_answered() const { return outstanding_.empty(); }

@@ -77,6 +77,12 @@ Task<Result<cluster::ShardReply>> ClusterSession::call(ShardId shard, u16 kind, 
                                                        Buffer body) {
   std::optional<ShardLeaders::InUse> in_use;
   if (needs_attach(kind)) in_use.emplace(leaders_, shard);
+  const Recorder::Request recorded(common_.recorder, {id.session, id.sequence, shard, kind});
+  if (id.sequence != 0 && common_.recorder.has_changes()) {
+    co_await common_.env.executor()
+        .yield();  // the task that spawned this one may be halfway through a change
+    common_.recorder.commit();
+  }
   Result<cluster::ShardReply> reply =
       co_await router_.call_for_leases(shard, kind, id, std::move(body)).result();
   if (reply)
@@ -142,6 +148,7 @@ Task<Result<void>> ClusterSession::apply_steps(ShardId shard, meta::ApplySteps b
   const RequestSequence::Number number = sequence_.next();
   const cluster::RequestId id = number.id(id_);
   batches_[shard] = id.sequence;
+  const Recorder::Request recorded(common_.recorder, {id.session, id.sequence, shard, batch.kKind});
   const Result<void> done = co_await send_batch(shard, id, std::move(batch)).result();
   if (batch_under_way(shard) == id.sequence) batches_.erase(shard);
   co_return done;
@@ -204,13 +211,17 @@ Task<void> ClusterSession::follow_volume() {
   chunk_io_->set_codec(codec_of(volume_.policy));
 }
 
-Task<Result<void>> ClusterSession::open() {
-  co_await find_volume();
+meta::OpenSession ClusterSession::open_request() const {
   meta::OpenSession open;
   open.client_name = common_.options.client_name;
   open.squash_root = common_.options.squash_root;
   open.volume = volume_.id;
-  const meta::OpenSessionReply reply = co_await router_.call(ShardId{0}, std::move(open));
+  return open;
+}
+
+Task<Result<void>> ClusterSession::open() {
+  co_await find_volume();
+  const meta::OpenSessionReply reply = co_await router_.call(ShardId{0}, open_request());
   id_ = reply.session;
   key_ = reply.domain_key;
   chunk_io_ = make_chunk_io_(id_, key_);

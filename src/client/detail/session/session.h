@@ -33,6 +33,11 @@ inline bool is_kept_for_recovery(const Error& error) { return error.text.starts_
 inline bool is_connection_refusal(Errc code) {
   return code == Errc::access_denied || code == Errc::wrong_cluster || code == Errc::wrong_version;
 }
+// The shard has not decided about the request, for example because its leader's disk is full or fails.
+inline bool is_undecided(Errc code) {
+  return (is_retryable(code) && code != Errc::conflict) || code == Errc::no_space || code == Errc::io_error ||
+         code == Errc::cancelled;
+}
 // For errors of the data path: true if neither waiting nor another session helps.
 inline bool is_verdict(Errc code) {
   return !is_retryable(code) && !is_connection_refusal(code) && code != Errc::fenced &&
@@ -59,6 +64,7 @@ struct StoreAgain {
   u64* sequence = nullptr;
   // Checked before each attempt, because a replay in between may find that locks are lost.
   std::function<Result<void>()> precondition;
+  CallId call = {};  // of which the request is the effect
 };
 
 // Sees every request of the session before it is sent, and may answer it itself.
@@ -98,6 +104,10 @@ class ClusterSession {
   template <class Op>
   Task<Result<typename Op::Reply>> command(ShardId shard, Op op, bool never_twice = false,
                                            StoreAgain store_again = {});
+  template <class Op>
+  Task<Result<typename Op::Reply>> command(ShardId shard, Op op, CallId call) {
+    return command(shard, std::move(op), false, {.call = call});
+  }
   void set_filter(RequestFilter* filter) { filter_ = filter; }
   // It answers all requests about inodes in snapshots.
   using SnapshotReader = std::function<Task<Result<Buffer>>(u16 kind, Buffer body)>;
@@ -136,9 +146,17 @@ class ClusterSession {
   Task<Result<void>> replayed();
   // Bypasses the filter, takes no leases and waits for a verdict without a timeout. Errors: the shard's;
   // fenced (not applied, and the session is another now); cancelled (the mount ends).
-  Task<Result<Buffer>> send_for_replay(ShardId shard, u16 kind, Buffer body);
+  Task<Result<Buffer>> send_for_replay(ShardId shard, u16 kind, Buffer body, u64 replayed = 0);
   // Pauses after a failure under the session `used`, or replaces that session. Errors: cancelled.
   Task<Result<void>> wait_to_retry(SessionId used, Error error);
+
+  // --- Crash recovery: docs/architecture/crash-recovery.md.
+  Task<Result<void>> recover(SessionId session, u32 level, u64 last_request);
+  // Shards keep the outcome of that request while the result lives.
+  RequestSequence::Number adopt_request(u64 sequence) { return sequence_.adopt(sequence); }
+  // Returns the reply if the request was applied; else it never will be. Errors: cancelled.
+  Task<Result<std::optional<Buffer>>> cancel_or_fetch(SavedRequest request);
+  Task<void> end_of_replay();  // without a timeout
 
   // The servers say that the volume was deleted: from now on nothing of it is shown or sent.
   void end_volume();
@@ -183,6 +201,7 @@ class ClusterSession {
   Task<Result<cluster::ShardReply>> call(ShardId shard, u16 kind, cluster::RequestId id, Buffer body);
   Task<Result<void>> send_batch(ShardId shard, cluster::RequestId id, meta::ApplySteps batch);
   Task<Result<void>> find_volume();
+  meta::OpenSession open_request() const;
   Task<Result<void>> attach(ShardId shard);  // before its first other request
   Task<Result<void>> until_detached(ShardId shard);
   Task<bool> lives_everywhere(SessionId session);
@@ -253,13 +272,18 @@ Task<Result<typename Op::Reply>> ClusterSession::command(ShardId shard, Op op,
     Result<Buffer> reply;
     {
       RequestSequence::Number number = sequence_.next();
-      if (store_again.sequence != nullptr) *store_again.sequence = number.id(used).sequence;
+      SavedRequest saved{used, number.id(used).sequence, shard, Op::kKind, store_again.call};
+      if constexpr (std::is_same_v<Op, meta::TimedWrite> || std::is_same_v<Op, meta::SetAttributes>)
+        saved.file = op.inode;
+      if (store_again.sequence != nullptr) *store_again.sequence = saved.sequence;
+      const Recorder::Request recorded(common_.recorder, std::move(saved));
       reply = co_await execute(request, number.id(used), store_again).result();
       if constexpr (std::is_same_v<Op, meta::TimedWrite>)
         if ((op.appended_from || never_twice) && !reply)
           reply = co_await ask_again(request, number.id(used), reply.error()).result();
       if (store_again.sequence != nullptr) *store_again.sequence = 0;
     }
+    if (reply) common_.recorder.took_effect(store_again.call, Op::kKind, *reply);
     if (kIsLock && reply && id_ != used && replays()) continue;  // it may have been revoked since
     if (reply) co_return answered<typename Op::Reply>(*reply);
     if (reply.error().code != Errc::fenced || (attempt >= 2 && !replays()))

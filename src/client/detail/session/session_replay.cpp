@@ -8,12 +8,6 @@ namespace {
 
 using namespace std::chrono_literals;
 
-// The shard has not decided about the request, for example because its leader's disk is full or fails.
-bool is_undecided(Errc code) {
-  return (is_retryable(code) && code != Errc::conflict) || code == Errc::no_space || code == Errc::io_error ||
-         code == Errc::cancelled;
-}
-
 }  // namespace
 
 bool ClusterSession::replays() const {
@@ -61,9 +55,11 @@ Task<Result<void>> ClusterSession::wait_to_retry(SessionId used, Error error) {
   }
 }
 
-Task<Result<Buffer>> ClusterSession::send_for_replay(ShardId shard, u16 kind, Buffer body) {
+Task<Result<Buffer>> ClusterSession::send_for_replay(ShardId shard, u16 kind, Buffer body, u64 replayed) {
   const RequestSequence::Number number = sequence_.next();
   const cluster::RequestId id = number.id(id_);
+  const Recorder::Request recorded(common_.recorder,
+                                   {id.session, id.sequence, shard, kind, {}, {}, replayed});
   while (!leaders_.is_attached(shard) && id_ == id.session)
     if (const Result<void> attached = co_await attach(shard).result(); !attached)
       co_await wait_to_retry(id.session, attached.error());

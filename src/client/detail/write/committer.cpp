@@ -219,6 +219,7 @@ Task<Result<void>> Committer::commit_part(FilePtr file, CommitPart& part,
     const u64 before = file->attributes.data_version;
     StoreAgain again = keep(&session_, part, commit);
     again.is_awaited = part.is_awaited;
+    if (file->write_back.is_one_write) again.call = file->write_back.call;
     BufferRequest& request = file->write_back.request;
     request = {.data_version = before + 1, .attribute_changes = then.size()};
     for (const PlannedExtent& extent : part.extents)
@@ -254,7 +255,12 @@ Task<Result<void>> Committer::commit_part(FilePtr file, CommitPart& part,
 
 // The commit of the part is done: from now on the servers show its bytes.
 void Committer::forget_part(OpenFile& file, const CommitPart& part) {
-  for (const PlannedExtent& extent : part.extents) file.flushing.erase(extent.offset, extent.bytes.size());
+  BufferRequest done;
+  for (const PlannedExtent& extent : part.extents) {
+    file.flushing.erase(extent.offset, extent.bytes.size());
+    done.committed.push_back({extent.offset, extent.bytes.size()});
+  }
+  common_.recorder.committed(file, done);
   files_.recount(file);
 }
 
@@ -291,7 +297,7 @@ Task<Result<void>> Committer::commit_attributes(FilePtr file) {
 
 // The caller was told that the changes were done, so the next close or fsync reports the failure.
 void Committer::refuse_changes(OpenFile& file, std::size_t count, const Error& why) {
-  file.failures.add(why);
+  files_.add_failure(file, why);
   log::warn("client", "a change of attributes was refused when it was committed",
             {log::kv("inode", file.id()), log::kv("error", why.to_string())});
   drop_changes(file, count);
@@ -301,6 +307,7 @@ void Committer::refuse_changes(OpenFile& file, std::size_t count, const Error& w
 // and those in the list now are newer.
 void Committer::drop_changes(OpenFile& file, std::size_t count) {
   if (!files_.owns_flushing(file)) return;
+  common_.recorder.file_changed(file.id());
   const auto first = file.changes.list.begin();
   const std::size_t there = std::min(count, file.changes.list.size());
   if (there != 0) file.quota.bytes = 0;  // the file may have another owner now

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/buffer.h"
+#include "base/fields.h"
 #include "base/ids.h"
 #include "client/detail/write/buffer_chain.h"
 
@@ -25,6 +26,7 @@ class DirtySet {
   struct Run {  // adjacent pieces without a gap
     u64 offset = 0;
     u64 length = 0;
+    static auto fields(auto& self) { return field_list(self.offset, self.length); }
   };
 
   void write(u64 offset, Buffer data, bool appended = false);
@@ -44,6 +46,7 @@ class DirtySet {
   u64 last_write_end() const { return last_write_end_; }
   // Appended bytes begin here. Only the shard knows where they really go.
   std::optional<u64> appended_from() const { return appended_from_; }
+  void set_appended_from(std::optional<u64> offset) { appended_from_ = offset; }
   // Slices of the pieces in the range, ascending.
   std::vector<Piece> in(u64 offset, u64 length) const;
   std::vector<Run> runs() const;

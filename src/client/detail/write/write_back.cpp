@@ -59,9 +59,10 @@ void WriteBack::buffer(const FilePtr& file, u64 offset, Buffer data, bool append
   schedule(file);
 }
 
-void WriteBack::add_to_buffer(OpenFile& file, u64 offset, Buffer data, bool append) {
+void WriteBack::add_to_buffer(OpenFile& file, u64 offset, Buffer data, bool append, Record lent) {
   file.write_back.behind = false;
   window_.note(data.size());
+  common_.recorder.wrote(file.id(), offset, data, std::move(lent));
   file.dirty.write(offset, std::move(data), append);
   file.written_at = session_.stamp();
   files_.recount(file);
@@ -182,7 +183,7 @@ Task<Result<void>> WriteBack::flush_locked(FilePtr file, FlushMode mode) {
     const bool again = co_await session_.may_try_again(began, error);
     if (file->failures.count != failures) co_return fail(file->failures.last);  // lost with the session
     if (again) continue;
-    if (!file->dirty.empty()) file->failures.add(error);
+    if (!file->dirty.empty()) files_.add_failure(*file, error);
     files_.room().notify_all();
     flush_soon(file);
     co_return done;
@@ -205,8 +206,7 @@ Task<Result<void>> WriteBack::flush_once(FilePtr file, FlushMode mode) {
     if (const Result<void> renewed = co_await session_.renew(file->write_back.session).result(); !renewed)
       written = renewed;
   if (written || file->write_back.replayed || file->is_purged(written.error())) {
-    file->flushing.clear();
-    files_.recount(*file);
+    files_.drop_flushing(*file);
     co_return Result<void>();
   }
   if (CFS_MUTANT(client_forgets_failed_write_back)) {
@@ -224,8 +224,8 @@ Task<Result<void>> WriteBack::flush_once(FilePtr file, FlushMode mode) {
     CFS_PROBE(client_write_back_again, "a write-back failed and is tried again");
     file->dirty.absorb_below(std::exchange(file->flushing, {}));
   } else {
-    file->failures.add(written.error());
-    file->flushing.clear();
+    files_.add_failure(*file, written.error());
+    files_.drop_flushing(*file);
   }
   files_.recount(*file);
   files_.room().notify_all();
@@ -233,7 +233,7 @@ Task<Result<void>> WriteBack::flush_once(FilePtr file, FlushMode mode) {
 }
 
 Task<Result<void>> WriteBack::write_through(HandleId handle, u64 offset, Buffer data, bool append,
-                                            bool mapped) {
+                                            bool mapped, CallId call) {
   const FilePtr file = co_await files_.file_of(handle);
   const KernelTrust::HeldUp waits(kernel_, file->id());
   const ChangeLock lock = co_await lock_for_change(file);
@@ -243,13 +243,14 @@ Task<Result<void>> WriteBack::write_through(HandleId handle, u64 offset, Buffer 
   const u64 before = file->attributes.data_version;
   for (;;) {
     if (session_.is_replaying()) co_await session_.replayed();
-    if (mapped && file->divert_stale_pages(offset, data)) co_return Result<void>();
+    if (mapped && files_.divert_stale_pages(*file, offset, data)) co_return Result<void>();
     // After a wait the locks may be gone, and other clients may have written under theirs.
     (void)co_await files_.find_usable_handle(handle);
     co_await files_.check_may_change(handle);
     if (append) offset = files_.visible(*file).size;
     file->write_back.session = session_.id();
     file->write_back.is_one_write = true;
+    file->write_back.call = call;
     file->flushing.write(offset, data, append);
     file->written_at = session_.stamp();
     files_.recount(*file);

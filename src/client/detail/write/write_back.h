@@ -29,12 +29,13 @@ class WriteBack {
   Task<Result<bool>> make_room(FilePtr file, u64 bytes);
   void buffer(const FilePtr& file, u64 offset, Buffer data, bool append);
   // The two halves of buffer(). The first starts no work.
-  void add_to_buffer(OpenFile& file, u64 offset, Buffer data, bool append);
+  void add_to_buffer(OpenFile& file, u64 offset, Buffer data, bool append, Record lent = {});
   void schedule(const FilePtr& file);
   bool has_no_quota(const OpenFile& file) { return quota_.is_enough(file, meta::kFileSizeMax / 2); }
   // Commits `data` alone before it returns. For files that several clients write, and where no quota is left
   // to reserve: there the shard decides.
-  Task<Result<void>> write_through(HandleId handle, u64 offset, Buffer data, bool append, bool mapped);
+  Task<Result<void>> write_through(HandleId handle, u64 offset, Buffer data, bool append, bool mapped,
+                                   CallId call);
 
   // Commits all that the file has buffered. Tries again after errors that may pass, for options.patience.
   Task<Result<void>> flush(FilePtr file) { return flush(std::move(file), FlushMode::everything); }

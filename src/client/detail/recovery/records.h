@@ -1,0 +1,151 @@
+// The bodies of the client's records, named as their RecordKind. Only the same executable reads them.
+#pragma once
+
+#include "client/detail/replay/pending.h"
+#include "client/handover.h"
+#include "client/record_store.h"
+
+namespace claudefs::client {
+
+struct SavedError {
+  Errc code = Errc::ok;  // ok: there is none
+  std::string text;
+  static SavedError of(const std::optional<Error>& error) {
+    return error ? SavedError{error->code, error->text} : SavedError();
+  }
+  std::optional<Error> error() const {
+    return code == Errc::ok ? std::nullopt : std::optional(Error{code, text});
+  }
+  static auto fields(auto& self) { return field_list(self.code, self.text); }
+};
+
+struct SavedSession {
+  SessionId id{};
+  u32 level = 0;
+  u64 request_bound = 0, handle_bound = 0;  // all numbers in use are lower
+  static auto fields(auto& self) {
+    return field_list(self.id, self.level, self.request_bound, self.handle_bound);
+  }
+};
+
+struct SavedHandle {
+  Handover::File file;
+  CallId call;  // that opened it
+  bool is_directory = false, past_cache = false, keep_access_time = false, conflicted = false;
+  std::optional<Caller> caller = {};  // of a directory: DirectoryHandle::opener
+  SavedError unreported = {}, close_failure = {};
+  std::optional<Handover::Name> name = {};
+  static auto fields(auto& self) {
+    return field_list(self.file, self.call, self.is_directory, self.past_cache, self.keep_access_time,
+                      self.conflicted, self.caller, self.unreported, self.close_failure, self.name);
+  }
+};
+
+// A file that is open for writing or has buffered changes. Its bytes are the result of its writes and
+// erasures, in their order.
+struct SavedFile {
+  InodeId inode{};
+  FileBasis basis;
+  meta::Time written_at, changed_at;
+  std::optional<u64> appended_from;
+  std::vector<meta::SetAttributes> attribute_changes;
+  bool has_stale_pages = false, is_removed = false;
+  std::optional<Handover::Name> name = {};
+  static auto fields(auto& self) {
+    return field_list(self.inode, self.basis, self.written_at, self.changed_at, self.appended_from,
+                      self.attribute_changes, self.has_stale_pages, self.is_removed, self.name);
+  }
+};
+
+struct SavedWrite {  // the bytes are the record's data
+  InodeId inode{};
+  u64 offset = 0;
+  CallId call = {};  // if no result is recorded for it
+  static auto fields(auto& self) { return field_list(self.inode, self.offset, self.call); }
+};
+
+// As RecordKind::buffer_request, it counts only if that request was applied.
+struct SavedErase {
+  InodeId inode{};
+  BufferRequest request;
+  static auto fields(auto& self) { return field_list(self.inode, self.request); }
+};
+
+struct SavedStep {  // its chunks are the record's data
+  u64 number = 0;
+  ShardId shard{};
+  meta::Step step;
+  std::vector<InodeId> inodes;
+  StepBasis basis;
+  bool has_chunks = false;
+  static auto fields(auto& self) {
+    return field_list(self.number, self.shard, self.step, self.inodes, self.basis, self.has_chunks);
+  }
+};
+
+struct SavedBasis {
+  InodeId inode{};
+  FileBasis basis;
+  static auto fields(auto& self) { return field_list(self.inode, self.basis); }
+};
+
+struct SavedResult {
+  CallId call;
+  u16 kind = 0;  // of the request that took effect; 0: the call has failed with `code`
+  Errc code = Errc::ok;
+  Buffer reply = {};
+  static auto fields(auto& self) { return field_list(self.call, self.kind, self.code, self.reply); }
+};
+
+// A replay under way, without its changes.
+struct SavedReplay {
+  struct Session {   // Replayer::Expired
+    SessionId id{};  // 0: it has not expired
+    std::vector<ShardId> shards;
+    std::vector<InodeId> locked, unlinked, mapped, removed;
+    std::map<InodeId, Handover::Name> names = {};
+    static auto fields(auto& self) {
+      return field_list(self.id, self.shards, self.locked, self.unlinked, self.mapped, self.removed,
+                        self.names);
+    }
+  };
+  std::vector<Session> sessions;
+  std::map<InodeId, FileBasis> files;  // these three: ReplayLog
+  std::vector<InodeId> conflicts;
+  std::map<InodeId, u64> contested;
+  static auto fields(auto& self) {
+    return field_list(self.sessions, self.files, self.conflicts, self.contested);
+  }
+};
+
+// Failures that programs have yet to hear of: Delegations.
+struct SavedLosses {
+  std::vector<InodeId> lost, conflicts;
+  std::map<InodeId, Handover::Name> lost_locks;
+  SavedError last_conflict, unreported;
+  static auto fields(auto& self) {
+    return field_list(self.lost, self.conflicts, self.lost_locks, self.last_conflict, self.unreported);
+  }
+};
+
+struct SavedSnapshotId {
+  InodeId id{};
+  SnapshotInode inode;
+  static auto fields(auto& self) { return field_list(self.id, self.inode); }
+};
+
+// The checksum has shown that this executable wrote it.
+template <class Saved>
+Saved body_of(const RecordStore::Found& found) {
+  Result<Saved> saved = wire::decode<Saved>(found.body);
+  CFS_CHECK(saved.has_value());
+  return std::move(*saved);
+}
+
+inline Record put_step(RecordStore& store, RecordKind kind, const SavedStep& step,
+                       const std::vector<Buffer>* chunks) {
+  return store.put(kind, wire::encode(step),
+                   chunks != nullptr ? std::span(*chunks) : std::span<const Buffer>());
+}
+
+}  // namespace claudefs::client
