@@ -3,6 +3,7 @@
 #include "access/fuse/detail/newer.h"
 #include "base/mutant.h"
 #include "meta/retention.h"
+#include "wire/codec.h"
 
 namespace claudefs::access::fuse::detail {
 namespace {
@@ -32,6 +33,35 @@ void OpenModes::take_over(const PassthroughState& from) {
   state_ = from;
   for (const auto& [id, node] : state_.nodes)
     if (node.backing != 0) cache_.pin(node.key);
+  for (const auto& [handle, node] : state_.node_of_handle) record_handle(handle);
+  for (const auto& [inode, node] : state_.current_node) record_node(inode);
+}
+
+void OpenModes::record_handle(client::HandleId handle) {
+  if (records_ == nullptr) return;
+  const u64 node = state_.node_of_handle.at(handle);
+  const PassthroughState saved{.nodes = {{node, state_.nodes.at(node)}}, .node_of_handle = {{handle, node}}};
+  handle_records_[handle] = records_->put(client::RecordKind::passthrough, wire::encode(saved));
+}
+
+void OpenModes::record_node(InodeId inode) {
+  if (records_ == nullptr) return;
+  const PassthroughState saved{.current_node = {{inode, node_of(inode)}}};
+  node_records_[inode] = records_->put(client::RecordKind::passthrough, wire::encode(saved));
+}
+
+PassthroughState OpenModes::load(client::RecordStore& records) {
+  PassthroughState out;
+  for (const client::RecordStore::Found& found : records.take(client::RecordKind::passthrough)) {
+    PassthroughState saved = wire::decode<PassthroughState>(found.body).value_or(PassthroughState());
+    for (auto& [id, node] : saved.nodes) {
+      node.opens = out.nodes[id].opens + 1;
+      out.nodes[id] = node;
+    }
+    out.node_of_handle.merge(saved.node_of_handle);
+    out.current_node.merge(saved.current_node);
+  }
+  return out;
 }
 
 InodeId OpenModes::inode_of(u64 node) {
@@ -61,6 +91,7 @@ bool OpenModes::retire_if_backed(InodeId inode) {
   const std::optional<u64> next = free_node(inode);
   if (!next) return false;
   state_.current_node[inode] = *next;
+  record_node(inode);
   invalidate_attributes_(current);
   return true;
 }
@@ -126,10 +157,12 @@ Task<std::optional<fuse_open_out>> OpenModes::open(const Request& request, const
     PassthroughState::Node& node = add_handle(opened.handle, id);
     const bool awaits_retry = retries_.contains(opened.inode.id) && !CFS_MUTANT(fuse_reader_overtakes_retry);
     // The last free node ID is left to writers.
-    if (copy != 0 && node.opens == 1 && !conflicts && !awaits_retry && free_node(opened.inode.id)) {
+    if (copy != 0 && node.opens == 1 && node.backing == 0 && !conflicts && !awaits_retry &&
+        free_node(opened.inode.id)) {
       node.backing = std::exchange(copy, 0);
       node.key = key;
     }
+    record_handle(opened.handle);
     out = conflicts || node.backing != 0
               ? backed_open(usual.fh, conflicts ? FOPEN_DIRECT_IO : 0, node.backing)
               : usual;
@@ -143,10 +176,16 @@ bool OpenModes::created(const client::Opened& opened) {
   if (!retire_if_backed(opened.inode.id)) return false;
   cache_.discard_versions(cache_.key_of(opened.inode).file);
   add_handle(opened.handle, node_of(opened.inode.id));
+  record_handle(opened.handle);
   return true;
 }
 
 PassthroughState::Node& OpenModes::add_handle(client::HandleId handle, u64 node) {
+  // An open that is resent after a crash has its handle already.
+  if (const auto known = state_.node_of_handle.find(handle); known != state_.node_of_handle.end()) {
+    if (known->second == node) return state_.nodes.at(node);
+    release(handle);
+  }
   state_.node_of_handle[handle] = node;
   PassthroughState::Node& out = state_.nodes[node];
   ++out.opens;
@@ -156,6 +195,7 @@ PassthroughState::Node& OpenModes::add_handle(client::HandleId handle, u64 node)
 void OpenModes::release(client::HandleId handle) {
   const auto known = state_.node_of_handle.extract(handle);
   if (known.empty()) return;
+  handle_records_.erase(handle);
   PassthroughState::Node& node = state_.nodes.at(known.mapped());
   if (--node.opens != 0) return;
   if (node.backing != 0) cache_.close(node.key, node.backing);

@@ -5,6 +5,7 @@
 
 #include "access/fuse/detail/passthrough/file_cache.h"
 #include "access/fuse/detail/request.h"
+#include "client/record_store.h"
 
 namespace claudefs::access::fuse::detail {
 
@@ -14,6 +15,7 @@ class OpenModes {
             std::function<void(u64 node)> invalidate_attributes)
       : env_(env),
         options_(options),
+        records_(fs.options().records.get()),
         invalidate_attributes_(std::move(invalidate_attributes)),
         cache_(env, fs, options) {}
 
@@ -21,11 +23,15 @@ class OpenModes {
   FileCache& cache() { return cache_; }
   const PassthroughState& state() const { return state_; }
   void take_over(const PassthroughState& from);
+  static PassthroughState load(client::RecordStore& records);  // of a dead process
 
   static InodeId inode_of(u64 node);
   u64 node_of(InodeId inode) const;
   bool is_retired(u64 node) const { return node != node_of(inode_of(node)); }
-  void forget(InodeId inode) { state_.current_node.erase(inode); }
+  void forget(InodeId inode) {
+    state_.current_node.erase(inode);
+    node_records_.erase(inode);
+  }
 
   // Call it before the open has any effect. True: reply with ESTALE.
   bool redirects_writer(const Request& request, const client::OpenFlags& flags);
@@ -49,11 +55,17 @@ class OpenModes {
   bool retire_if_backed(InodeId inode);
   bool redirects(const Request& request, const client::OpenFlags& flags);
   PassthroughState::Node& add_handle(client::HandleId handle, u64 node);
+  void record_handle(client::HandleId handle);
+  void record_node(InodeId inode);
 
   runtime::Env& env_;
   const PassthroughOptions options_;
+  client::RecordStore* const records_;  // may be null
   const std::function<void(u64 node)> invalidate_attributes_;
   PassthroughState state_;
+  // Each has a PassthroughState with one entry.
+  std::map<client::HandleId, client::Record> handle_records_;
+  std::map<InodeId, client::Record> node_records_;
   std::map<InodeId, Retries> retries_;
   FileCache cache_;
 };
