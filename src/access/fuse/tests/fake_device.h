@@ -34,6 +34,7 @@ struct Wire {
   runtime::Duration notice_takes{0};
   bool page_is_locked = false;  // invalidations of pages wait meanwhile
   u32 notices_too_early = 0;    // so many come before the kernel knows what they are about
+  std::function<void(u64 unique)> before_answer;
   bool closed = false;
   runtime::Condition arrived;
 
@@ -83,6 +84,7 @@ class FakeDevice : public runtime::PacketDevice, public runtime::PausableDevice 
       co_return Result<void>();
     }
     CFS_CHECK(!wire_.answers.contains(header.unique));
+    if (wire_.before_answer) wire_.before_answer(header.unique);
     wire_.answers[header.unique] = Answer{header.error, whole.substr(sizeof(header))};
     co_return Result<void>();
   }

@@ -1,0 +1,129 @@
+// The process dies, and the kernel resends to its successor what was not answered.
+#include "access/fuse/tests/session_fixture.h"
+#include "client/record_store.h"
+#include "meta/level.h"
+
+namespace claudefs::access::fuse {
+namespace {
+
+class FuseRecoveryTest : public FuseSessionTest {
+ protected:
+  void SetUp() override {
+    const Buffer level = wire::encode(meta::SetLevel{3});
+    ASSERT_TRUE(
+        sim::run(world_, node_, cluster_.router.call_raw({}, meta::SetLevel::kKind, {}, level)).value());
+    start({});
+    initialise();
+  }
+  void TearDown() override {
+    FuseSessionTest::TearDown();
+    running_.reset();
+  }
+  void start(runtime::Duration isolate_for) {
+    SessionOptions options{.isolate_for = isolate_for};
+    options.records = std::make_shared<client::RecordStore>(client::RecordMemory{*memory_, memory_});
+    fs_ = cluster_.mount(node_, {.names = client::NameSync::fast, .records = options.records});
+    ASSERT_TRUE(sim::run(world_, node_, fs_->start()).value());
+    session_ = FuseSession::create(node_, std::make_unique<testing::FakeDevice>(wire_), *fs_, options);
+    running_.emplace(node_.executor()).spawn(serve());
+  }
+  void crash(runtime::Duration isolate_for = {}) {
+    running_.reset();
+    session_.reset();
+    fs_.reset();
+    cluster_.connections.clear();
+    start(isolate_for);
+  }
+  u64 resend(u64 unique, u32 opcode, u64 node, const std::string& body) {
+    const u64 next = std::exchange(next_unique_, (unique | detail::kResent) - 2);
+    wire_.answers.erase(unique | detail::kResent);
+    const u64 resent = post(opcode, node, body);
+    next_unique_ = next;
+    return resent;
+  }
+  // Serves the request, and dies just before the kernel has the reply.
+  Answer ask_twice(u32 opcode, u64 node, const std::string& body, Answer* first = nullptr) {
+    const u64 unique = post(opcode, node, body);
+    std::shared_ptr<std::vector<std::byte>> left;
+    wire_.before_answer = [&](u64 answered) {
+      if (answered == unique) left = std::make_shared<std::vector<std::byte>>(*memory_);
+    };
+    EXPECT_TRUE(answered(unique));
+    wire_.before_answer = nullptr;
+    if (first != nullptr) *first = wire_.answers[unique];
+    memory_ = left;
+    crash();
+    const u64 resent = resend(unique, opcode, node, body);
+    EXPECT_TRUE(answered(resent));
+    return wire_.answers[resent];
+  }
+
+  std::shared_ptr<std::vector<std::byte>> memory_ = std::make_shared<std::vector<std::byte>>(32 << 20);
+  std::optional<runtime::Scope> running_;
+};
+
+TEST_F(FuseRecoveryTest, ResentRequestsTakeEffectOnce) {
+  for (const std::string file : {"by the servers", "under a delegation"}) {
+    (void)create("first " + file);
+    const fuse_create_in exclusive{.flags = O_RDWR | O_CREAT | O_EXCL | O_APPEND, .mode = S_IFREG | 0640};
+    Answer first;
+    const Answer made = ask_twice(FUSE_CREATE, FUSE_ROOT_ID, bytes_of(exclusive) + name(file), &first);
+    ASSERT_EQ(made.error, 0);
+    const Created open{made.as<fuse_entry_out>().nodeid, made.as<fuse_open_out>(sizeof(fuse_entry_out)).fh};
+    EXPECT_EQ(open.node, first.as<fuse_entry_out>().nodeid);
+    EXPECT_EQ(open.handle, first.as<fuse_open_out>(sizeof(fuse_entry_out)).fh);
+
+    const fuse_write_in append{.fh = open.handle, .size = 3, .flags = O_APPEND};
+    EXPECT_EQ(ask_twice(FUSE_WRITE, open.node, bytes_of(append) + "abc").error, 0);
+    EXPECT_EQ(read(open, 0, 100).body, "abc");
+
+    const fuse_rename_in here{.newdir = FUSE_ROOT_ID};
+    EXPECT_EQ(ask_twice(FUSE_RENAME, FUSE_ROOT_ID, bytes_of(here) + name(file) + name("moved")).error, 0);
+    EXPECT_EQ(ask_twice(FUSE_UNLINK, FUSE_ROOT_ID, name("moved")).error, 0);
+    EXPECT_TRUE(is_absent(FUSE_ROOT_ID, "moved"));
+    EXPECT_EQ(read(open, 0, 100).body, "abc");
+  }
+  EXPECT_EQ(fs_->open_files(), 4u);
+}
+
+TEST_F(FuseRecoveryTest, AnErrorThatIsReportedOnceOutlivesTheProcess) {
+  const Created file = create("file");
+  ASSERT_EQ(write(file, 0, std::string(100'000, 'x')).error, 0);
+  cluster_.chunks->store_failure = Errc::no_space;
+  EXPECT_EQ(ask_twice(FUSE_FSYNC, file.node, bytes_of(fuse_fsync_in{.fh = file.handle})).error, -ENOSPC);
+  EXPECT_EQ(ask(FUSE_FSYNC, file.node, bytes_of(fuse_fsync_in{.fh = file.handle})).error, 0);
+}
+
+TEST_F(FuseRecoveryTest, TheKernelDropsTheAttributesThatTheDeadProcessGaveIt) {
+  const Created file = create("file");
+  ASSERT_EQ(ask(FUSE_RELEASE, file.node, bytes_of(fuse_release_in{.fh = file.handle})).error, 0);
+  wire_.notices.clear();
+  crash();
+  EXPECT_FALSE(is_absent(FUSE_ROOT_ID, "file"));
+  EXPECT_TRUE(std::ranges::any_of(wire_.notices, [&](const Answer& notice) {
+    return notice.error == int{FUSE_NOTIFY_INVAL_INODE} &&
+           notice.as<fuse_notify_inval_inode_out>().ino == file.node;
+  }));
+}
+
+TEST_F(FuseRecoveryTest, ARequestThatCrashesEachSuccessorFailsAlone) {
+  const Created file = create("file");
+  ASSERT_EQ(write(file, 0, std::string(100'000, 'x')).error, 0);
+  ASSERT_EQ(ask(FUSE_FSYNC, file.node, bytes_of(fuse_fsync_in{.fh = file.handle})).error, 0);
+  const std::string poison = bytes_of(fuse_read_in{.fh = file.handle, .size = 100});
+  const u64 crashing = next_unique_ += 2, innocent = next_unique_ += 2;
+  cluster_.chunks->delay = 1h;  // so the read is under way when the process dies
+  u64 failing = 0, waiting = 0;
+  for (int successor = 0; successor < 3; ++successor) {
+    crash(1min);
+    failing = resend(crashing, FUSE_READ, file.node, poison);
+    waiting = resend(innocent, FUSE_GETATTR, file.node, bytes_of(fuse_getattr_in{}));
+    EXPECT_EQ(answered(waiting, 5s), successor == 2);
+  }
+  EXPECT_EQ(wire_.answers.at(failing).error, -EIO);
+  EXPECT_EQ(wire_.answers.at(waiting).error, 0);
+  cluster_.chunks->delay = {};
+}
+
+}  // namespace
+}  // namespace claudefs::access::fuse
