@@ -11,6 +11,7 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
+#include "app/mount/container_init.h"
 #include "app/mount/mount_budgets.h"
 #include "app/mount/mount_daemon.h"
 #include "app/mount/mount_options.h"
@@ -53,6 +54,7 @@ struct MountFlags {
   unsigned timeout_seconds = 30;
   double attribute_seconds = 0;
   bool foreground = false;
+  bool waits_for_users = false;
   bool replace = false;
   bool recover = false;  // then `source` is the watchdog's process ID
   bool squash_root = false;
@@ -120,6 +122,7 @@ Result<void> take_over(const MountSettings& settings, MountFlags& options) {
   options.passthrough_directory = settings.passthrough_directory.value_or(options.passthrough_directory);
   options.passthrough_size = settings.passthrough_size.value_or(options.passthrough_size);
   options.close_to_open |= settings.close_to_open;
+  options.waits_for_users |= settings.waits_for_users;
   options.network.kernel_tls |= settings.kernel_tls;
   if (!settings.log_file.empty()) options.log_file = settings.log_file;
   take_over_metrics(settings.metrics, options.metrics);
@@ -342,6 +345,7 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
   daemon.log_file = options.log_file;
   daemon.kernel_tls = options.network.kernel_tls;
   daemon.log_level = options.log_level;
+  daemon.waits_for_users = options.waits_for_users;
   daemon.pid_file = options.pid_file;
   std::string warnings;
   bool was_mounted = false;
@@ -389,6 +393,7 @@ Result<void> serve_taken(MountFlags options, MountDaemonOptions daemon, TakenMou
     daemon.disk_cache = prepare_cache_directory(from.cache_directory, from.disk_cache_bytes);
   daemon.passthrough = from.passthrough;
   options.network.kernel_tls |= from.kernel_tls;
+  options.waits_for_users |= from.waits_for_users;
   daemon.squash_root = from.squash_root;
   daemon.keep_removed = from.keep_removed;
   daemon.access_times = static_cast<client::AccessTimes>(from.access_times);
@@ -451,6 +456,7 @@ Result<void> run(MountFlags options, bool for_mount8) {
     return fail(Errc::invalid_argument, "--replace cannot add --failover: unmount, and mount again");
   if (options.replace && (!options.passthrough_directory.empty() || options.close_to_open))
     std::fputs("warning: --replace keeps the mount's passthrough settings\n", stderr);
+  if (options.foreground) TRY(fork_if_init());
   if (options.replace) return replace(std::move(options));
   if (options.mount_point.empty())
     return fail(Errc::invalid_argument,
@@ -546,6 +552,8 @@ void add_mount(Cli& cli) {
       ->capture_default_str();
   add_option(command, "pid-file", options->pid_file, "write the process id here");
   command->add_flag("--foreground", options->foreground, "do not go to the background");
+  command->add_flag("--wait-for-users", options->waits_for_users,
+                    "after SIGTERM, serve until no program uses the mount, instead of for 10 s");
   command->add_flag("--root-squash", options->squash_root, "map root to the anonymous user (65534)");
   command->add_flag_callback(
       "--no-trash", [options] { options->keep_removed = false; }, "files removed here bypass the trash");

@@ -101,7 +101,9 @@ Result<void> run(const UmountFlags& options) {
   if (options.force) {
     fmt::print(stderr, "warning: writes to '{}' that are not durable yet may be lost\n", where);
     sync.abandon();
-    return access::fuse::unmount_by_force(where);
+    TRY(access::fuse::unmount_by_force(where));
+    sync.abandon_successor();
+    return {};
   }
   if (options.lazy)
     return may_be_served(mounted.device) ? access::fuse::unmount(where)

@@ -90,4 +90,18 @@ void collect_client(client::ClusterMount& client, const access::fuse::SessionSta
           io.store_bytes);
 }
 
+void collect_recovery(const MountRecovery::Status& status, admin::MetricSet& set) {
+  using admin::MetricKind;
+  set.add(MetricKind::gauge, "claudefs_mount_survival",
+          "What survives the death of the process: 0 nothing, 1 changes, 2 everything.",
+          std::to_underlying(status.survives));
+  set.add(MetricKind::counter, "claudefs_mount_restarts_total",
+          "Restarts after the death of the process, since the mount or its handover.",
+          static_cast<double>(status.restarts));
+  set.add(MetricKind::gauge, "claudefs_mount_restart_pause_seconds", "Time that the last restart took.",
+          std::chrono::duration<double>(status.pause).count());
+  set.add(MetricKind::gauge, "claudefs_mount_recovery_bytes",
+          "Shared memory that holds the state for a restart.", static_cast<double>(status.memory_bytes));
+}
+
 }  // namespace claudefs::app

@@ -53,6 +53,7 @@ struct MountHandover {
   net::Birth birth = net::Birth::none;
   runtime::Pinning pinning;
   bool recovers = true;
+  bool waits_for_users = false;
   static auto fields(auto& self) {
     return field_list(
         self.refused, self.cluster_file, self.seeds, self.volume, self.mount_point, self.metrics_address,
@@ -61,7 +62,7 @@ struct MountHandover {
         self.log_level, self.pid_file, self.files, self.kernel, self.metrics, self.files.past_cache,
         self.files.keep_access_time, self.allows_idmap, self.files.snapshot_ids, self.tracing, self.reactors,
         self.kernel_tls, self.passthrough, self.kernel.passthrough, self.transport, self.birth,
-        self.files.names, self.pinning.cpus, self.pinning.numa_nodes, self.recovers);
+        self.files.names, self.pinning.cpus, self.pinning.numa_nodes, self.recovers, self.waits_for_users);
   }
 };
 

@@ -3,6 +3,8 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include <csignal>
+
 #include <fmt/format.h>
 
 #include "admin/activity.h"
@@ -14,6 +16,7 @@
 #include "app/mount/mount_tracer.h"
 #include "app/mount/mount_watchdog.h"
 #include "app/mount/passthrough_directory.h"
+#include "app/mount/restart_report.h"
 #include "app/mount/thread_states.h"
 #include "app/mount/unmount_sync.h"
 #include "app/process/metrics_page.h"
@@ -65,8 +68,11 @@ struct Mount {
   bool owns_session =
       !options.taken || options.recovery;  // else another process does, and this one must not end it
   bool hands_over = false;
-  bool abandoned = false;  // by `umount --force`: writes that cannot be committed are dropped
+  bool has_failed = false;  // a successor has ended a mount that was still mounted
+  bool abandoned = false;   // by `umount --force`: writes that cannot be committed are dropped
   std::unique_ptr<MountSocket> socket;
+  std::unique_ptr<MountSocket> successor_socket;  // see successor_socket_name()
+  std::vector<int> waiting_commands;              // its connections
   runtime::Promised<Result<void>> started;
   runtime::Scope background;
   std::optional<runtime::Scope> activity_reports;
@@ -98,7 +104,9 @@ client::ClusterMount::Settings settings_of(const Mount& mount) {
   out.connect_within = options.connect_within;
   out.patience = kForever;
   out.chunks.cache_bytes = options.cache_bytes;
-  out.chunks.pieces_bytes = mount_budget(probe_hardware()).map_bytes;
+  const MountBudget budget = mount_budget(probe_hardware());
+  out.chunks.pieces_bytes = budget.map_bytes;
+  out.files.held_names_bytes = budget.names_bytes;
   out.chunks.disk = mount.disk_cache.get();
   out.chunks.signed_gets = mount.signed_gets.get();
   out.files.dirty_bytes_total = options.dirty_bytes;
@@ -187,10 +195,10 @@ runtime::Task<void> close_after(Mount& mount, runtime::Duration time) {
     mount.recovery->abort_connection();
 }
 
-runtime::Task<void> detach_and_close(Mount& mount) {
+runtime::Task<void> detach_and_close(Mount& mount, bool waits_for_users) {
   const Result<void> gone = co_await detach(mount).result();
   if (gone || gone.error().code == Errc::not_found) {  // the session ends when the kernel releases the mount
-    mount.background.spawn(close_after(mount, 10s));
+    if (!waits_for_users) mount.background.spawn(close_after(mount, 10s));
     co_return;
   }
   log::warn("mount", "unmount failed", {log::kv("error", gone.error().text)});
@@ -203,7 +211,8 @@ void request_stop(Mount& mount, int signal) {
   log::info("mount", "unmounting", {log::kv("signal", signal)});
   if (!mount.options.recovery)
     mount.started.set(fail(Errc::cancelled, fmt::format("ended by signal {} before it was mounted", signal)));
-  if (!mount.device.empty()) mount.unmounting.spawn(detach_and_close(mount));
+  if (!mount.device.empty())
+    mount.unmounting.spawn(detach_and_close(mount, mount.options.waits_for_users && signal == SIGTERM));
 }
 
 // Another mount may have the directory. Often it is one that was just unmounted and is about to end.
@@ -282,6 +291,12 @@ Result<net::Credentials> issue_for_page(const MountDaemonOptions& options) {
       .issue_for_hosts({address.substr(0, address.rfind(':')), host_name(), "localhost"});
 }
 
+MountRecovery::Status recovery_status(const Mount& mount) {
+  // A successor that does not serve yet has had the kernel resend.
+  return mount.recovery->status(mount.session ? mount.session->stats()
+                                              : access::fuse::SessionStats{.can_resend = true});
+}
+
 MetricsPage::Parts metrics_parts(Mount& mount) {
   const Mount* at = &mount;
   const auto collect = [at](admin::MetricSet& set) {
@@ -292,6 +307,7 @@ MetricsPage::Parts metrics_parts(Mount& mount) {
     at->activity.collect(at->options.volume, set);
     if (at->failover != nullptr) at->sites->collect(at->failover->failover_stats(), set);
     at->tracer.collect(set);
+    collect_recovery(recovery_status(*at), set);
     collect_transport(at->reactor.env(), set);
   };
   // Several mounts on one machine are normal.
@@ -362,6 +378,7 @@ MountHandover describe(const MountDaemonOptions& options, const std::string& met
   out.pid_file = options.pid_file;
   out.tracing = options.tracing;
   out.recovers = options.recovers;
+  out.waits_for_users = options.waits_for_users;
   return out;
 }
 
@@ -450,9 +467,25 @@ runtime::Task<void> accept_unmount(Mount& mount, AskedMount asked) {
   if (is_mounted(mount)) ::close(until_exit);
 }
 
+// The reply is far smaller than the socket's buffer, so this does not block.
+void answer_survival(const Mount& mount, int connection) {
+  constexpr std::array kNames{"nothing", "changes", "everything"};
+  const MountRecovery::Status status = recovery_status(mount);
+  const MountAnswer told{
+      .survival = MountSurvival{
+          .cluster = mount.options.spec.id,
+          .failover_cluster = mount.options.failover ? mount.options.failover->spec.id : net::ClusterId{},
+          .survives = kNames[std::to_underlying(status.survives)],
+          .why = status.why,
+          .is_restarting = mount.recovery->is_successor() && status.pause == 0ns,
+          .restarts = status.restarts,
+          .pause_ms = static_cast<u64>(status.pause / 1ms)}};
+  (void)send_message(connection, wire::encode(told));
+  ::close(connection);
+}
+
 // A successor that has not reached the cluster yet.
-void answer_while_connecting(Mount& mount, const AskedMount& asked) {
-  mount.abandoned |= asked.question.unmount == UnmountRequest::abandon;
+void answer_while_connecting(const AskedMount& asked) {
   if (asked.question.hand_over)
     return refuse_handover(asked.connection,
                            "the mount is recovering from the death of its process: try again");
@@ -465,8 +498,10 @@ void open_socket(Mount& mount) {
     const bool unmounts = asked.question.unmount != UnmountRequest::none;
     if (!is_mounted(*at) || ((asked.question.hand_over || unmounts) && !asked.may_take_over))
       ::close(asked.connection);
+    else if (asked.question.survival)
+      answer_survival(*at, asked.connection);
     else if (!at->session)
-      answer_while_connecting(*at, asked);
+      answer_while_connecting(asked);
     else if (unmounts)
       at->unmount_requests.spawn(accept_unmount(*at, std::move(asked)));
     else if (!asked.question.hand_over)
@@ -485,6 +520,40 @@ void open_socket(Mount& mount) {
     else
       at->background.spawn(hand_over(*at, asked.connection));
   });
+}
+
+void open_successor_socket(Mount& mount) {
+  const std::string name =
+      successor_socket_name(mount.options.taken->number, mount.options.mount.mount_point);
+  mount.successor_socket =
+      MountSocket::open(mount.reactor.env().executor(), name, [at = &mount](AskedMount asked) {
+        if (!asked.may_take_over || at->session) return (void)::close(asked.connection);
+        at->waiting_commands.push_back(asked.connection);
+        if (asked.question.unmount != UnmountRequest::abandon) return;
+        at->abandoned = true;
+        set_mount_patience(*at, 1s);
+      });
+}
+
+runtime::Task<void> close_successor_socket(Mount& mount) {
+  co_await mount.reactor.env().offload().run([&mount] { mount.successor_socket.reset(); });
+}
+
+runtime::Task<void> report_own_restart(Mount& mount, client::ClusterMount* client, bool has_ended) {
+  const MountRecovery::Status status = recovery_status(mount);
+  return report_restart(mount.reactor.env(), client->rpc(), client->router(),
+                        {settings_of(mount).files.client_name, mount.options.volume, status.restarts,
+                         static_cast<u32>(::getpid()), static_cast<u64>(status.pause / 1ms), has_ended});
+}
+
+runtime::Task<void> release_waiting_commands(Mount& mount) {
+  co_await close_successor_socket(mount);
+  for (const int connection : std::exchange(mount.waiting_commands, {})) ::close(connection);
+}
+
+runtime::Task<void> report_when_served(Mount& mount) {
+  while (recovery_status(mount).pause == 0ns) co_await mount.reactor.env().executor().sleep(100ms);
+  co_await report_own_restart(mount, mount.client.get(), false);
 }
 
 // A command that follows `mount` at once must reach this process.
@@ -687,6 +756,11 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
     start_watchdog(mount);
   }
   mount.background.spawn(poll_recovery(mount));
+  runtime::Scope reporting(mount.reactor.env().executor());
+  if (is_successor) {
+    mount.unmounting.spawn(release_waiting_commands(mount));
+    reporting.spawn(report_when_served(mount));
+  }
   if (taken || co_await set_readahead(mount, kStreamReadahead))
     mount.background.spawn(adapt_readahead(mount));
   if (!is_successor) co_await wait_for_socket(&mount);
@@ -785,6 +859,11 @@ runtime::Task<void> recover_without_kernel(client::ClusterMount* client, runtime
   done->set();
 }
 
+runtime::Task<void> report_end(Mount& mount, client::ClusterMount* client, runtime::Event* done) {
+  co_await report_own_restart(mount, client, true);
+  done->set();
+}
+
 // For a mount that cannot continue. Also gives back the locks and leases of its session.
 runtime::Task<Result<void>> commit_what_is_left(Mount& mount, client::ClusterMount* client,
                                                 bool is_connected) {
@@ -797,6 +876,12 @@ runtime::Task<Result<void>> commit_what_is_left(Mount& mount, client::ClusterMou
     if (mount.abandoned || !mount.recovery->has_pending_changes())
       co_return fail(Errc::cancelled, "it was unmounted before the cluster answered");
   co_await sync_until_durable(env, client->files(), &mount.abandoned);
+  if (mount.has_failed && !mount.abandoned) {
+    runtime::Event reported(env.executor());
+    runtime::Scope reporting(env.executor());
+    reporting.spawn(report_end(mount, client, &reported));
+    (void)co_await reported.wait_until(env.now() + 3s);
+  }
   co_return co_await client->stop().result();
 }
 
@@ -826,6 +911,7 @@ runtime::Task<Result<void>> end_after_crash(Mount& mount, bool is_connected) {
 // Returns true if this process is to serve the mount.
 runtime::Task<Result<bool>> succeed_dead_process(Mount& mount) {
   const TakenMount& taken = *mount.options.taken;
+  open_successor_socket(mount);
   if (taken.device >= 0) {
     mount.device = taken.number;
     mount.fuse = ::dup(taken.device);
@@ -834,6 +920,8 @@ runtime::Task<Result<bool>> succeed_dead_process(Mount& mount) {
     if (is_mounted(mount) && mount.client->files().is_recovering()) co_return true;
     if (is_mounted(mount)) log::error("mount", "the state of the dead process is damaged: the mount ends");
   }
+  mount.has_failed = taken.device >= 0 ? is_mounted(mount) : !mount.recovery->was_unmounted();
+  co_await close_socket(mount);  // the next mount may get this number
   co_await end_after_crash(mount, taken.device >= 0);
   co_return false;
 }
@@ -857,6 +945,7 @@ runtime::Task<Result<void>> serve_mount(runtime::Reactor& reactor, MountDaemonOp
     if (!serves.value_or(false)) {
       mount.recovery->abort_connection();
       co_await close_socket(mount);
+      co_await close_successor_socket(mount);
       reactor.on_signal(nullptr);
       co_await mount.unmounting.join();
       log::info("mount", "ended", {log::kv("at", mount.options.mount.mount_point)});

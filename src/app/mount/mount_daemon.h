@@ -51,6 +51,7 @@ struct MountDaemonOptions {
   std::string log_file, log_level, pid_file;  // for a process that takes the mount over
   std::optional<TakenMount> taken;            // from another process, instead of a new mount
   bool recovers = true;
+  bool waits_for_users = false;  // after SIGTERM
   bool logs_to_standard_error = false;
   // Set in the successor of a dead process. Then `taken` has no connection, and no device if the mount
   // cannot continue: it only commits the pending changes.

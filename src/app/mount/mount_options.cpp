@@ -96,6 +96,7 @@ const Setting kSettings[] = {
     {"kernel_writeback", [](MountSettings& s, const std::string&) { s.kernel_writeback = true; }},
     {"kernel_tls", [](MountSettings& s, const std::string&) { s.kernel_tls = true; }},
     {"close_to_open", [](MountSettings& s, const std::string&) { s.close_to_open = true; }},
+    {"wait_for_users", [](MountSettings& s, const std::string&) { s.waits_for_users = true; }},
     {"root_squash", [](MountSettings& s, const std::string&) { s.squash_root = true; }},
     {"no_idmap", [](MountSettings& s, const std::string&) { s.idmap = false; }},
     {"no_trash", [](MountSettings& s, const std::string&) { s.keep_removed = false; }},
@@ -185,7 +186,8 @@ Result<void> apply_mount_option(MountSettings& settings, const std::string& text
   }
   if (is_for_others(name)) return {};
   std::ranges::replace(name, '-', '_');  // accepts log-file and log_file
-  if ((name == "close_to_open" || name == "kernel_tls") && equals != std::string::npos)
+  if ((name == "close_to_open" || name == "kernel_tls" || name == "wait_for_users") &&
+      equals != std::string::npos)
     return fail(Errc::invalid_argument,
                 fmt::format("-o {}: this option takes no value; omit it to turn it off", text));
   for (const Setting& setting : kSettings)
@@ -200,7 +202,7 @@ Result<void> apply_mount_option(MountSettings& settings, const std::string& text
     }
   return fail(Errc::invalid_argument,
               fmt::format("-o {}: unknown; known are those of mount(8), nonempty, root_squash, no_trash, "
-                          "close-to-open, kernel-tls, passthrough-dir=, passthrough-size=, "
+                          "close-to-open, kernel-tls, wait-for-users, passthrough-dir=, passthrough-size=, "
                           "no_idmap, kernel_writeback, uring=, cluster=, metrics=, cache=, dirty=, "
                           "transport=, rdma-provider=, rdma-encryption=, names=, recovery=, max_read=, "
                           "attribute-cache=, attr_timeout=, entry_timeout=, "

@@ -20,6 +20,7 @@ struct MountSettings {
   bool kernel_writeback = false;
   bool kernel_tls = false;
   bool close_to_open = false;
+  bool waits_for_users = false;
   bool idmap = true;
   bool squash_root = false;
   bool keep_removed = true;  // in the trash

@@ -189,7 +189,8 @@ void MountRecovery::abort_connection() {
 Result<int> MountRecovery::take_device() {
   if (has_given_up_) return fail(Errc::io_error, "its restarts have failed repeatedly");
   pollfd device{.fd = device_, .events = 0, .revents = 0};
-  if (device_ < 0 || ::poll(&device, 1, 0) != 0) return fail(Errc::connection_lost, "it is unmounted");
+  was_unmounted_ = device_ < 0 || ::poll(&device, 1, 0) != 0;
+  if (was_unmounted_) return fail(Errc::connection_lost, "it is unmounted");
   if (!saved_.failover_file.empty()) return fail(Errc::unsupported, "it has --failover");
   if (access::fuse::was_over_uring(*records(0)))
     return fail(Errc::unsupported, "its requests come over io_uring");
@@ -230,6 +231,8 @@ void MountRecovery::poll(const access::fuse::SessionStats& session) {
 
 MountRecovery::Status MountRecovery::status(const access::fuse::SessionStats& session) const {
   Status out{Survival::changes, {}, memory_ ? memory_->life().restarts.load() : 0, last_signal_, pause_};
+  for (unsigned site = 0; memory_ && site < (saved_.failover_file.empty() ? 1 : MountMemory::kSites); ++site)
+    out.memory_bytes += records(site)->used_bytes();
   if (!why_off_.empty())
     out.why = why_off_, out.survives = Survival::nothing;
   else if (!saved_.failover_file.empty())

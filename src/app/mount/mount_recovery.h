@@ -40,6 +40,7 @@ class MountRecovery {
     u64 restarts = 0;
     int last_signal = 0;        // that ended the previous process; 0: there was none
     runtime::Duration pause{};  // from the start of this process until it served
+    u64 memory_bytes = 0;
   };
 
   // For a new mount, or one that is handed over. `why_off`: empty unless the user wants no recovery.
@@ -63,6 +64,7 @@ class MountRecovery {
   // Takes /dev/fuse, and has the kernel queue the unanswered requests again. Errors say why the mount cannot
   // continue.
   Result<int> take_device();
+  bool was_unmounted() const { return was_unmounted_; }  // as take_device() has found
   int mount_namespace() const { return mount_namespace_; }
   runtime::Duration isolate_for() const;  // SessionOptions::isolate_for
   void note_progress();                   // this restart has not failed
@@ -82,6 +84,7 @@ class MountRecovery {
   std::unique_ptr<MountWatchdog> watchdog_;
   int abort_file_ = -1, device_ = -1, mount_namespace_ = -1;
   bool is_successor_ = false, has_pending_changes_ = false, is_settled_ = true, has_given_up_ = false;
+  bool was_unmounted_ = false;
   int last_signal_ = 0;
   u64 watchdogs_replaced_ = 0;
   std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();

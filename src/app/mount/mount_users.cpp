@@ -1,5 +1,6 @@
 #include "app/mount/mount_users.h"
 
+#include <signal.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -17,18 +18,6 @@
 namespace claudefs::app {
 namespace fs = std::filesystem;
 namespace {
-
-std::vector<int> all_processes() {
-  std::vector<int> out;
-  std::error_code error;
-  for (const fs::directory_entry& entry : fs::directory_iterator("/proc", error)) {
-    const std::string name = entry.path().filename().string();
-    int pid = 0;
-    const auto [end, wrong] = std::from_chars(name.data(), name.data() + name.size(), pid);
-    if (wrong == std::errc() && end == name.data() + name.size()) out.push_back(pid);
-  }
-  return out;
-}
 
 std::string file_of(int pid, const char* name) { return fmt::format("/proc/{}/{}", pid, name); }
 
@@ -55,12 +44,27 @@ bool uses(int pid, const std::string& mount_point) {
   });
 }
 
-// True if its command line names the mount point of another ClaudeFS.
+std::vector<std::string> words_in(int pid, const char* file) {
+  std::vector<std::string> out;
+  std::istringstream words(read_file(file_of(pid, file)).value_or(""));
+  for (std::string word; std::getline(words, word, '\0');) out.push_back(word);
+  return out;
+}
+
+// Empty unless it is a watchdog.
+std::string guarded_mount_point(int pid) {
+  constexpr std::string_view kVariable = "MOUNT_POINT=";
+  if (!is_watchdog(pid)) return {};
+  for (const std::string& word : words_in(pid, "environ"))
+    if (word.starts_with(kVariable)) return word.substr(kVariable.size());
+  return {};
+}
+
+// True if it names the mount point of another ClaudeFS.
 bool serves_another(int pid, const std::string& device) {
-  const Result<std::string> command = read_file(file_of(pid, "cmdline"));
-  if (!command) return false;
-  std::istringstream words(*command);
-  for (std::string word; std::getline(words, word, '\0');)
+  std::vector<std::string> words = words_in(pid, "cmdline");
+  words.push_back(guarded_mount_point(pid));
+  for (const std::string& word : words)
     if (word.starts_with("/"))
       if (const auto mounted = access::fuse::find_mount(word); mounted && mounted->device != device)
         return true;
@@ -68,6 +72,18 @@ bool serves_another(int pid, const std::string& device) {
 }
 
 }  // namespace
+
+std::vector<int> all_processes() {
+  std::vector<int> out;
+  std::error_code error;
+  for (const fs::directory_entry& entry : fs::directory_iterator("/proc", error)) {
+    const std::string name = entry.path().filename().string();
+    int pid = 0;
+    const auto [end, wrong] = std::from_chars(name.data(), name.data() + name.size(), pid);
+    if (wrong == std::errc() && end == name.data() + name.size()) out.push_back(pid);
+  }
+  return out;
+}
 
 std::vector<std::string> users_of_mount(const std::string& mount_point) {
   std::vector<std::string> out;
@@ -86,10 +102,42 @@ bool may_be_served(const std::string& device) {
   if (fs::read_symlink("/proc/self/ns/pid", error) != "pid:[4026531836]") return true;
   // In another mount namespace, /dev/fuse may have a prefix.
   const auto is_device = [](const std::string& file) { return file.ends_with("/fuse"); };
-  return std::ranges::any_of(all_processes(), [&](int pid) {
+  const auto may_serve = [&](int pid) {
     return std::ranges::any_of(targets(file_of(pid, "fd")), is_device) &&
            !is_ending(static_cast<u32>(pid)).value_or(true) && !serves_another(pid, device);
-  });
+  };
+  // A successor may replace the watchdog during one scan.
+  for (int scan = 0; scan < 2; ++scan)
+    if (std::ranges::any_of(all_processes(), may_serve)) return true;
+  return false;
+}
+
+bool is_watchdog(int pid) {
+  // The name first, because reading a command line may wait for a process that hangs.
+  if (read_file(file_of(pid, "comm")).value_or("") != "sh\n") return false;
+  const std::vector<std::string> words = words_in(pid, "cmdline");
+  return !words.empty() && words.back() == "fuse-watchdog";
+}
+
+bool runs_mount_command(int pid) {
+  const std::vector<std::string> words = words_in(pid, "cmdline");
+  return words.size() > 1 && words[1] == "mount";
+}
+
+bool has_watchdog(const std::string& mount_point) {
+  const auto guards = [&](int pid) { return guarded_mount_point(pid) == mount_point; };
+  for (int scan = 0; scan < 2 && !mount_point.empty(); ++scan)
+    if (std::ranges::any_of(all_processes(), guards)) return true;
+  return false;
+}
+
+void kill_with_watchdog(int pid) {
+  ::kill(pid, SIGSTOP);  // else it would start another watchdog
+  const std::string parent = fmt::format("\nPPid:\t{}\n", pid);
+  for (const int other : all_processes())
+    if (is_watchdog(other) && read_file(file_of(other, "status")).value_or("").contains(parent))
+      ::kill(other, SIGKILL);
+  ::kill(pid, SIGKILL);
 }
 
 }  // namespace claudefs::app

@@ -14,4 +14,12 @@ std::vector<std::string> users_of_mount(const std::string& mount_point);
 // in the kernel does not count. `device`: as in access::fuse::Mounted, so that bind mounts count as the same.
 bool may_be_served(const std::string& device);
 
+std::vector<int> all_processes();
+bool is_watchdog(int pid);
+bool runs_mount_command(int pid);
+// True while a mount that was made at this directory has a process, or is about to get a new one.
+bool has_watchdog(const std::string& mount_point);
+// Ends a mount's process so that it gets no successor. Its pending changes are lost.
+void kill_with_watchdog(int pid);
+
 }  // namespace claudefs::app

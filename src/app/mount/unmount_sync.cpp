@@ -11,10 +11,14 @@
 #include <cerrno>
 #include <cstring>
 #include <limits>
+#include <utility>
+
+#include <fmt/format.h>
 
 #include "app/mount/mount_users.h"
 #include "app/mount/thread_states.h"
 #include "app/process/process.h"
+#include "base/crc32c.h"
 #include "base/log.h"
 #include "wire/codec.h"
 
@@ -23,6 +27,7 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr double kMountProbeSeconds = 2;  // for a mount process that is probably dead or hung
+constexpr double kSuccessorSeconds = 10;  // for a successor to start, or to end
 
 bool has_socket_input(int connection, int timeout_ms) {
   pollfd watched{.fd = connection, .events = POLLIN, .revents = 0};
@@ -104,6 +109,10 @@ runtime::Task<void> serve_unmount(runtime::Env& env, std::function<runtime::Task
   ::close(connection);
 }
 
+std::string successor_socket_name(const std::string& device, const std::string& mount_point) {
+  return fmt::format("{}-{:08x}", device, crc32c(as_bytes(mount_point)));
+}
+
 UnmountSync::UnmountSync(std::string mount_point, access::fuse::Mounted mounted, unsigned timeout_seconds)
     : mount_point_(std::move(mount_point)),
       mounted_(std::move(mounted)),
@@ -114,10 +123,46 @@ UnmountSync::~UnmountSync() {
 }
 
 Result<void> UnmountSync::before_unmount() {
-  Result<void> requested = request(UnmountRequest::sync, monotonic_seconds() + timeout_);
-  if (is_accepted_) return receive_sync_result();
-  if (!requested && requested.error().code == Errc::timed_out) return requested;
-  return sync_through_mount();
+  const double deadline = monotonic_seconds() + timeout_;
+  Result<void> interrupted;
+  for (bool is_synced = false;;) {
+    Result<void> requested = request(UnmountRequest::sync, deadline);
+    if (is_accepted_) {
+      Result<void> synced = receive_sync_result();
+      if (!std::exchange(has_died_, false)) return synced;
+      interrupted = std::move(synced);
+      is_synced = false;
+      continue;
+    }
+    if (is_synced || (!requested && requested.error().code == Errc::timed_out))
+      return is_synced ? Result<void>() : requested;
+    // This also waits through a restart. The successor can then be asked, for after_unmount().
+    Result<void> synced = sync_through_mount();
+    is_synced = synced.has_value();
+    if (is_synced) continue;
+    if (synced.error().code != Errc::connection_lost) return synced;
+    TRY(wait_for_successor());  // that of a mount which cannot continue still commits the pending changes
+    return interrupted ? synced : interrupted;
+  }
+}
+
+Result<int> UnmountSync::ask_successor(UnmountRequest kind) const {
+  return ask_mount({.device = successor_socket_name(mounted_.device, mount_point_), .owner = mounted_.owner},
+                   {.unmount = kind});
+}
+
+Result<void> UnmountSync::wait_for_successor() const {
+  const double deadline = monotonic_seconds() + timeout_;
+  while (const Result<int> connection = ask_successor(UnmountRequest::sync)) {
+    while (!has_socket_input(*connection, 100) && monotonic_seconds() < deadline) {
+    }
+    ::close(*connection);
+    if (monotonic_seconds() >= deadline)
+      return fail(Errc::timed_out,
+                  "the mount's process had died, and its successor still waits for the cluster");
+    sleep_seconds(0.02);
+  }
+  return {};
 }
 
 Result<void> UnmountSync::after_unmount() {
@@ -131,10 +176,24 @@ Result<void> UnmountSync::after_unmount() {
 }
 
 void UnmountSync::abandon() {
-  (void)request(UnmountRequest::abandon, monotonic_seconds() + kMountProbeSeconds);
+  const Result<void> requested = request(UnmountRequest::abandon, monotonic_seconds() + kMountProbeSeconds);
+  has_died_ = !requested && requested.error().code != Errc::timed_out;
+}
+
+void UnmountSync::abandon_successor() {
+  for (const double deadline = monotonic_seconds() + kSuccessorSeconds; has_died_; sleep_seconds(0.02)) {
+    if (const Result<int> connection = ask_successor(UnmountRequest::abandon)) {
+      (void)has_socket_input(*connection, static_cast<int>(kSuccessorSeconds * 1000));
+      ::close(*connection);
+      return;
+    }
+    if (!has_watchdog(mount_point_) || monotonic_seconds() >= deadline) return;
+  }
 }
 
 Result<void> UnmountSync::request(UnmountRequest kind, double deadline) {
+  if (connection_ >= 0) ::close(std::exchange(connection_, -1));
+  is_accepted_ = false;
   // An older release sees a quota query. Without one it would list the whole trash.
   const MountQuestion question{.quota = {.asked = true}, .unmount = kind};
   TRY_ASSIGN(connection_, ask_mount(mounted_, question));
@@ -159,6 +218,7 @@ Result<MountAnswer> UnmountSync::receive(double deadline) {
 Result<void> UnmountSync::receive_sync_result() {
   const Result<MountAnswer> reply = receive(monotonic_seconds() + timeout_);
   if (!reply && reply.error().code == Errc::timed_out) return fail(reply.error());
+  has_died_ = !reply;
   if (!reply) return fail(Errc::io_error, "the mount process ended before it had committed them");
   if (reply->code == Errc::access_denied) return fail(reply->code, reply->error);
   if (reply->code != Errc::ok) return fail(Errc::io_error, reply->error);
@@ -170,7 +230,8 @@ Result<void> UnmountSync::sync_through_mount() {
   const bool may_live = may_be_served(mounted_.device);
   const int error = fsync_with_timeout(mount_point_, may_live ? timeout_ : kMountProbeSeconds);
   if (error == ENOTCONN || error == ECONNABORTED) return fail(Errc::connection_lost);
-  if (error == ETIMEDOUT) return fail(may_live ? Errc::timed_out : Errc::connection_lost);
+  if (error == ETIMEDOUT)
+    return fail(may_live || may_be_served(mounted_.device) ? Errc::timed_out : Errc::connection_lost);
   if (error == 0 || error == ESTALE) return {};  // ESTALE: the volume was deleted
   return fail(Errc::io_error, std::string("fsync: ") + std::strerror(error));
 }

@@ -18,6 +18,11 @@ runtime::Task<void> serve_unmount(runtime::Env& env, std::function<runtime::Task
                                   const bool* abandoned, int connection,
                                   std::function<void(const Result<void>&)> undelivered);
 
+// A successor that does not serve yet, or only commits, has a socket for MountSocket::open() under this name.
+// It keeps connections open until it serves or exits. The mount's own name would not do: after an unmount it
+// belongs to the next mount with that number.
+std::string successor_socket_name(const std::string& device, const std::string& mount_point);
+
 // In the command. These block.
 class UnmountSync {
  public:
@@ -34,18 +39,24 @@ class UnmountSync {
   Result<void> after_unmount();
   // Allows the mount process to exit with writes that it cannot commit.
   void abandon();
+  // After abandon() and the unmount: if the process had died, ends its successor.
+  void abandon_successor();
+  // Returns when no successor is starting or committing. Errors: timed_out.
+  Result<void> wait_for_successor() const;
 
  private:
   Result<void> request(UnmountRequest kind, double deadline);
   Result<MountAnswer> receive(double deadline);
   Result<void> receive_sync_result();
   Result<void> sync_through_mount();
+  Result<int> ask_successor(UnmountRequest kind) const;
 
   std::string mount_point_;
   access::fuse::Mounted mounted_;
   double timeout_;
   int connection_ = -1;
   bool is_accepted_ = false;
+  bool has_died_ = false;  // the process, during a sync or before abandon()
 };
 
 }  // namespace claudefs::app

@@ -11,6 +11,7 @@
 #include <nlohmann/json.hpp>
 
 #include "access/fuse/mount.h"
+#include "app/mount/mount_users.h"
 #include "app/mount/unmount_sync.h"
 #include "app/playground/playground_web.h"
 #include "app/process/process.h"
@@ -37,6 +38,7 @@ int first_port(const std::string& directory) {
   return kFirstPort + static_cast<int>(crc32c(as_bytes(directory)) % kPlaces * kPortsEach);
 }
 constexpr double kStopSeconds = 20;
+constexpr double kRestartSeconds = 10;
 constexpr unsigned kCommitSeconds = 30;
 constexpr double kServingSeconds = 60;
 
@@ -85,7 +87,7 @@ runtime::Task<Result<void>> check_none_locked(const cluster::ClusterSpec* spec, 
                  "file, and then this command again");
 }
 
-// stop() kills a mount process that still waits to commit, so this comes first.
+// stop_client() kills a mount process that still waits to commit, so this comes first.
 Result<void> commit_playground_writes(const std::string& mount) {
   TRY_ASSIGN(const access::fuse::Mounted mounted, access::fuse::find_mount(mount));
   const Result<void> synced = UnmountSync(mount, mounted, kCommitSeconds).before_unmount();
@@ -165,7 +167,11 @@ std::optional<pid_t> Playground::node_process(unsigned node) const {
   return living_process(node_path(node, "pid"), node_path(node, "data"));
 }
 std::optional<pid_t> Playground::client_process() const {
-  return living_process(client_path("pid"), options_.mount);
+  // The successor of a dead process needs a moment to write the pid file.
+  for (const double start = monotonic_seconds();; sleep_seconds(0.02)) {
+    const std::optional<pid_t> pid = living_process(client_path("pid"), options_.mount);
+    if (pid || !has_watchdog(options_.mount) || monotonic_seconds() > start + kRestartSeconds) return pid;
+  }
 }
 bool Playground::node_runs(unsigned node) const { return node_process(node).has_value(); }
 bool Playground::mounted() const { return client_process() && is_claudefs_mount(options_.mount); }
@@ -261,7 +267,7 @@ Result<void> Playground::mount_at(const std::string& directory) {
       return fail(gone.error().code,
                   fmt::format("this playground is mounted at {}, and that cannot be unmounted now: {}",
                               options_.mount, gone.error().text));
-    if (client) stop({*client});
+    stop_client(client);
   }
   options_.mount = directory;
   return save(options_);
@@ -299,6 +305,9 @@ Result<bool> Playground::up() {
     TRY(start_node(n));
   }
   TRY(wait_until_serving());
+  // A successor that has waited for the nodes either serves the mount now, or commits and exits.
+  if (const auto here = access::fuse::find_mount(options_.mount); here && mounted())
+    TRY(UnmountSync(options_.mount, *here, kCommitSeconds).wait_for_successor());
   if (!options_.mount.empty() && !mounted()) {
     changed = true;
     TRY(mount());
@@ -311,12 +320,23 @@ Result<void> Playground::down() {
   return stop_processes();
 }
 
+// A process that dies has a successor, so there may be several.
+void Playground::stop_client(std::optional<pid_t> client) const {
+  const double deadline = monotonic_seconds() + kStopSeconds;
+  for (; client; client = client_process()) {
+    ::kill(*client, SIGTERM);
+    if (wait_gone(*client, deadline - monotonic_seconds())) continue;
+    kill_with_watchdog(*client);
+    if (!wait_gone(*client, kStopSeconds)) return;
+  }
+}
+
 // Each process is looked up before it begins to end: from then on Linux does not show its command line.
 Result<void> Playground::stop_processes() {
   if (!options_.mount.empty()) {
     const std::optional<pid_t> client = client_process();
     if (is_claudefs_mount(options_.mount)) TRY(access::fuse::unmount(options_.mount));
-    if (client) stop({*client});
+    stop_client(client);
   }
   if (const std::optional<pid_t> web = playground_web_process(options_.directory)) stop({*web});
   std::vector<pid_t> nodes;

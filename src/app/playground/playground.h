@@ -66,6 +66,7 @@ class Playground {
   bool node_runs(unsigned node) const;
   bool mounted() const;
   Result<void> mount();
+  void stop_client(std::optional<pid_t> client) const;
   Result<void> stop_processes();
   Result<void> wait_until_serving();
 

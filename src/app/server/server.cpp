@@ -10,6 +10,7 @@
 #include "admin/device_features.h"
 #include "admin/io_latency.h"
 #include "admin/metrics.h"
+#include "app/mount/restart_report.h"
 #include "app/process/process.h"
 #include "app/process/transport.h"
 #include "app/server/reload.h"
@@ -224,8 +225,8 @@ search::ServiceOptions search_options(const ServerOptions& options, node::Node& 
 
 runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& options, node::Node& node,
                                 const admin::ActivityTable& activity, const admin::IoMonitor& io,
-                                search::Service& search, std::optional<MetricsPage>& metrics,
-                                runtime::Event& stopping) {
+                                search::Service& search, RestartRecorder& restarts,
+                                std::optional<MetricsPage>& metrics, runtime::Event& stopping) {
   reactor.on_signal([&stopping](int signal) {
     log::info("server", "stopping", {log::kv("signal", signal)});
     stopping.set();
@@ -238,6 +239,7 @@ runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& option
   runtime::Scope background(reactor.env().executor());
   if (options.read_again) background.spawn(reload_on_hangup(reactor, options, node, *metrics));
   search.start(node.router());
+  restarts.start(node.clock().env(), node.router());
   background.spawn(audit::record_all_changes(&node.service(), &node.router()));
   background.spawn(
       audit::flush_periodically({cluster_file_of(options), options.spec.id}, &reactor.env(), &node.router()));
@@ -281,10 +283,12 @@ runtime::Task<Result<void>> serve(runtime::Reactor& reactor, ServerOptions optio
   };
   settings.store_credentials = co_await own_store_credentials(reactor.env(), options.store_credentials);
   std::unique_ptr<search::Service> search;
-  settings.register_methods = [&activity, &io, &search, others = settings.register_methods](
+  RestartRecorder restarts;
+  settings.register_methods = [&activity, &restarts, &io, &search, others = settings.register_methods](
                                   node::Node& node, net::MethodTable& methods) {
     others(node, methods);
     activity.register_methods(methods);
+    restarts.register_methods(methods);
     io.register_methods(methods);
     search->register_methods(methods);
   };
@@ -294,7 +298,7 @@ runtime::Task<Result<void>> serve(runtime::Reactor& reactor, ServerOptions optio
   search = search::Service::create(reactor.env(), search_options(options, node));
   std::optional<MetricsPage> metrics;
   Result<void> outcome =
-      co_await run(reactor, options, node, activity, io, *search, metrics, stopping).result();
+      co_await run(reactor, options, node, activity, io, *search, restarts, metrics, stopping).result();
   search->stop();
   if (metrics) co_await metrics->stop();
   co_await node.stop();

@@ -38,6 +38,16 @@ TEST(MountBudgets, FollowTheHardware) {
   EXPECT_EQ(mount_budget({512_MiB, 64}).dirty_bytes, 32_MiB);
 }
 
+TEST(MountBudgets, LeaveMostOfASmallCgroupFree) {
+  for (const u64 memory : {128_MiB, 256_MiB, 512_MiB, 1_GiB, 2_GiB}) {
+    const MountBudget budget = mount_budget({memory, 64});
+    // The other caches of locations take up to three times `map_bytes`.
+    EXPECT_LE(budget.cache_bytes + budget.dirty_bytes + 4 * budget.map_bytes + budget.names_bytes,
+              memory / 3);
+  }
+  EXPECT_EQ(mount_budget({2_GiB, 2}).names_bytes, 96_MiB);
+}
+
 TEST(MountBudgets, KernelReadaheadFollowsTheReads) {
   EXPECT_EQ(readahead_for(1000, 20), kStreamReadahead);
   EXPECT_EQ(readahead_for(800, 100), kScatteredReadahead);

@@ -52,8 +52,8 @@ Hardware probe_hardware() {
   Hardware hardware;
   const auto physical =
       static_cast<u64>(::sysconf(_SC_PHYS_PAGES)) * static_cast<u64>(::sysconf(_SC_PAGESIZE));
-  hardware.memory =
-      std::min({physical, cgroup_limit("memory.max"), cgroup1_limit("memory", "memory.limit_in_bytes", "")});
+  hardware.memory = std::min({physical, cgroup_limit("memory.max"), cgroup_limit("memory.high"),
+                              cgroup1_limit("memory", "memory.limit_in_bytes", "")});
   const u64 quota =
       std::min(cgroup_limit("cpu.max"), cgroup1_limit("cpu", "cpu.cfs_quota_us", "cpu.cfs_period_us"));
   hardware.cores =

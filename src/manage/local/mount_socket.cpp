@@ -185,8 +185,9 @@ MountSocket::~MountSocket() {
   if (socket_ >= 0) ::close(socket_);
 }
 
-Result<int> ask_mount(const access::fuse::Mounted& mounted, const MountQuestion& question) {
-  const int connection = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+static Result<int> send_question(const access::fuse::Mounted& mounted, const MountQuestion& question,
+                                 int socket_flags) {
+  const int connection = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | socket_flags, 0);
   if (connection < 0) return fail_errno(errno, "open a socket");
   set_patience(connection, kPatienceSeconds);
   const bool connected = MountAddress(mounted.device).connect(connection);
@@ -201,6 +202,17 @@ Result<int> ask_mount(const access::fuse::Mounted& mounted, const MountQuestion&
     ::close(connection);
     return fail(sent.error());
   }
+  return connection;
+}
+
+Result<int> ask_mount(const access::fuse::Mounted& mounted, const MountQuestion& question) {
+  return send_question(mounted, question, 0);
+}
+
+Result<int> ask_mount_briefly(const access::fuse::Mounted& mounted, const MountQuestion& question) {
+  TRY_ASSIGN(const int connection, send_question(mounted, question, SOCK_NONBLOCK));
+  (void)::fcntl(connection, F_SETFL, 0);
+  set_patience(connection, 1);
   return connection;
 }
 

@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "access/fuse/mount.h"
+#include "manage/local/mount_survival.h"
 #include "manage/reports/flash_report.h"
 #include "manage/reports/quota_report.h"
 #include "manage/reports/trash_report.h"
@@ -40,9 +41,10 @@ struct MountQuestion {     // fields are only ever appended: the two processes m
   TraceRequest trace = TraceRequest::none;
   std::optional<search::QueryRequest> search;  // the mount fills in the volume and the caller
   bool supports_passthrough = false;           // with `hand_over`
+  bool survival = false;                       // instead of `quota`
   static auto fields(auto& self) {
     return field_list(self.hand_over, self.trash, self.quota, self.flash, self.unmount, self.supports_idmap,
-                      self.empty_trash, self.trace, self.search, self.supports_passthrough);
+                      self.empty_trash, self.trace, self.search, self.supports_passthrough, self.survival);
   }
 };
 struct MountAnswer {  // to a question of a user
@@ -54,9 +56,10 @@ struct MountAnswer {  // to a question of a user
   bool unmount_accepted = false;  // an older release ignores MountQuestion::unmount
   TraceAnswer trace;
   std::optional<search::ResultPage> search;
+  std::optional<MountSurvival> survival;
   static auto fields(auto& self) {
     return field_list(self.code, self.error, self.trash, self.quota, self.flash, self.unmount_accepted,
-                      self.trace, self.search);
+                      self.trace, self.search, self.survival);
   }
 };
 struct AskedMount {
@@ -89,6 +92,8 @@ class MountSocket {
 // These block, for half a minute at most.
 // Returns a connection, only to a process of the user who mounted, or of root.
 Result<int> ask_mount(const access::fuse::Mounted& mounted, const MountQuestion& question);
+// The same, but it fails instead of waiting, and a read from the connection waits for a second at most.
+Result<int> ask_mount_briefly(const access::fuse::Mounted& mounted, const MountQuestion& question);
 // For a user's question: returns the answer of the process that serves this mount.
 Result<MountAnswer> ask_behind_mount(const std::string& mount_point, const MountQuestion& question);
 // `descriptor` goes along, unless it is -1.

@@ -2,6 +2,7 @@
 
 #include <mntent.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 #include <sstream>
@@ -37,6 +38,26 @@ static std::string read_mountinfo_field(std::istream& fields) {
   for (std::size_t at = 0; (at = text.find('\\', at)) != text.npos; ++at)
     text.replace(at, 4, 1, static_cast<char>(std::strtol(text.substr(at + 1, 3).c_str(), nullptr, 8)));
   return text;
+}
+
+std::vector<ListedMount> list_claudefs_mounts(const std::string& mountinfo) {
+  std::vector<ListedMount> out;
+  std::istringstream table(bootstrap::read_file(mountinfo).value_or(""));
+  for (std::string line, skipped; std::getline(table, line);) {
+    std::istringstream fields(line);
+    ListedMount mount;
+    fields >> skipped >> skipped >> mount.device >> skipped;
+    mount.mount_point = read_mountinfo_field(fields);
+    while (fields >> skipped && skipped != "-") {
+    }
+    if (read_mountinfo_field(fields) != "fuse.claudefs") continue;
+    mount.source = read_mountinfo_field(fields);
+    constexpr std::string_view kOwner = ",user_id=";
+    if (const std::size_t at = line.rfind(kOwner); at != line.npos)
+      mount.owner = static_cast<unsigned>(std::strtoul(line.c_str() + at + kOwner.size(), nullptr, 10));
+    if (std::ranges::count(out, mount.device, &ListedMount::device) == 0) out.push_back(std::move(mount));
+  }
+  return out;
 }
 
 std::optional<MountedPath> path_in_mount(const std::string& path) {

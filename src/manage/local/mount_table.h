@@ -3,12 +3,19 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 namespace claudefs::manage {
 // True if a ClaudeFS is mounted at `path` (absolute), even if its daemon is dead.
 bool is_claudefs_mount(const std::string& path);
 // True if the file system with this MAJOR:MINOR is mounted with allow_other.
 bool admits_others(const std::string& device);
+struct ListedMount {
+  std::string device, mount_point, source;
+  unsigned owner = 0;
+};
+// One entry for each file system: the first, if it has bind mounts.
+std::vector<ListedMount> list_claudefs_mounts(const std::string& mountinfo);
 struct MountedPath {
   std::string volume;
   std::string path;  // from the root of the volume

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "manage/cluster_monitor.h"
 #include "manage/core/cluster_access.h"
+#include "manage/local/local_mounts.h"
 #include "manage/local/process.h"
 #include "manage/operation.h"
 #include "manage/reports/json_text.h"
@@ -38,6 +39,14 @@ bool is_awaited_state(const StatusReport& report, const std::string& awaited) {
          (awaited == "available" && report.state == "degraded" && failures_survived(report).all() >= 0);
 }
 
+std::string with_local_mounts(const StatusReport& report, bool as_json) {
+  const std::vector<LocalMount> mounts = ask_local_mounts(report.map);
+  if (!as_json) return status_text(report) + local_mounts_text(mounts);
+  Json status = status_json(report);
+  status["local_mounts"] = local_mounts_json(mounts);
+  return json_text(status) + "\n";
+}
+
 // Without --wait this is the first answer. Nodes that do not answer may still be starting.
 runtime::Task<Result<StatusReport>> await_status(runtime::Env& env, ClusterClient& cluster,
                                                  const StatusOptions& options, const bool& stop) {
@@ -64,7 +73,7 @@ runtime::Task<Result<void>> show(runtime::Reactor& reactor, cluster::ClusterSpec
     const Result<StatusReport> report = co_await await_status(reactor.env(), cluster, options, stop).result();
     std::string text;
     if (report) {
-      text = options.json ? json_text(status_json(*report)) + "\n" : status_text(*report);
+      text = with_local_mounts(*report, options.json);
       exit_code = is_awaited_state(*report, options.wait) ? 0 : kUnavailable;
     } else {
       const bool refused = !is_retryable(report.error().code);

@@ -36,5 +36,18 @@ TEST(MountTable, a_disk_that_is_not_mounted_is_missed) {
   EXPECT_FALSE(missing_mount_of("/data", "/no such file", before).has_value());
 }
 
+TEST(MountTable, each_file_system_is_listed_once) {
+  const std::vector<ListedMount> mounts = list_claudefs_mounts(table(
+      "mountinfo",
+      "20 1 8:1 / / rw shared:1 - ext4 /dev/a rw\n"
+      "30 20 0:57 / /my\\040files rw shared:2 master:3 - fuse.claudefs h:7700/v rw,user_id=1000,group_id=5\n"
+      "31 20 0:57 /sub /bound rw - fuse.claudefs h:7700/v rw,user_id=1000,group_id=5\n"));
+  ASSERT_EQ(mounts.size(), 1u);
+  EXPECT_EQ(mounts[0].device, "0:57");
+  EXPECT_EQ(mounts[0].mount_point, "/my files");
+  EXPECT_EQ(mounts[0].source, "h:7700/v");
+  EXPECT_EQ(mounts[0].owner, 1000u);
+}
+
 }  // namespace
 }  // namespace claudefs::manage
