@@ -3,6 +3,7 @@ import contextlib
 import ctypes
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -12,7 +13,7 @@ from pathlib import Path
 from lib import (IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, free_ports, living,
                  metrics, must, processes_of, wait_for)
 
-SCENARIO = {"area": "client", "limit": 600, "gate": ["reports", "umount_in_restart"]}
+SCENARIO = {"area": "client", "limit": 600, "gate": ["reports", "umount_in_restart", "surroundings"]}
 
 RESENDS = tuple(int(part) for part in os.uname().release.split("-")[0].split(".")[:2]) >= (6, 9)
 WRITER = """
@@ -113,6 +114,30 @@ def umount_in_restart(pg):
         mount.wait_ended()
     with pg.fresh_mount() as fresh:
         check(all(Path(fresh, f"restart-{n}").read_text() == "kept" for n in range(3)), "a file has changed")
+
+
+def surroundings(pg):
+    """The search paths lead into the mount, and the directory of its configuration and its log is gone."""
+    need_resend()
+    path, scratch, link = (Path(pg.directory, name) for name in ("surroundings", "scratch", "apps"))
+    path.mkdir()
+    scratch.mkdir()
+    link.symlink_to(path)
+    (scratch / "mount.toml").write_text('log-level = "info"\n')
+    pid_file = os.path.join(pg.directory, "surroundings.pid")
+    environment = clean_environment(pg.directory)
+    environment.update(CLAUDEFS_CONFIG=str(scratch / "mount.toml"), LD_LIBRARY_PATH=f"{link}/lib",
+                       PATH=f"{link}/bin:/usr/bin:/bin")
+    must([claudefs(), "mount", pg.address(1), path, "--cluster", pg.cluster_file, "-o", "uring=off",
+          "--pid-file", pid_file, "--log-file", scratch / "mount.log"], 120, env=environment)
+    try:
+        shutil.rmtree(scratch)
+        (path / "surroundings").write_text("kept")
+        os.kill(living(pid_file), signal.SIGKILL)
+        must(["sync", str(path / "surroundings")], 60)
+        check((path / "surroundings").read_text() == "kept", "the file has changed")
+    finally:
+        call([claudefs(), "umount", "--force", str(path)], 120)
 
 
 def outage(pg):
@@ -249,7 +274,7 @@ def playground(work):
 def run(context):
     pg = Playground(context.work, nodes=1, mount=False).up()
     pg.wait_level()
-    for step in (reports, umount_in_restart, wait_for_users, container, failover, older, outage):
+    for step in (reports, umount_in_restart, surroundings, wait_for_users, container, failover, older, outage):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=180)
     if not context.only or "playground" in context.only:

@@ -329,6 +329,10 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
     (void)!::chdir("/");
   }
   Result<void> outcome = prepare_process(options.log_file, options.log_level);
+  if (!outcome && daemon.recovery) {  // pending changes matter more than the place of the log
+    use_system_log();
+    outcome = prepare_process("", options.log_level);
+  }
   // Once the old process serves again, this one must not get the recalls of their session.
   if (outcome && daemon.taken && !daemon.recovery) outcome = check_still_offered(daemon.taken->connection);
   if (daemon.recovery) {

@@ -733,7 +733,9 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
     mount.background.spawn(reopen_metrics(mount));
   else
     co_await open_metrics(mount);
-  co_await mount.tracer.export_to(mount.options.tracing, settings_of(mount).files.client_name);
+  const Result<void> exports =
+      mount.tracer.export_to(mount.options.tracing, settings_of(mount).files.client_name);
+  if (!exports && !is_successor) co_return exports;
   if (taken && !is_successor) {
     co_await say_taken(taken->connection);
     ::close(taken->connection);

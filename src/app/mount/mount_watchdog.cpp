@@ -1,6 +1,8 @@
 #include "app/mount/mount_watchdog.h"
 
 #include <fcntl.h>
+#include <fmt/ranges.h>
+#include <link.h>
 #include <poll.h>
 #include <spawn.h>
 #include <sys/eventfd.h>
@@ -8,9 +10,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <csignal>
+#include <ranges>
 #include <vector>
 
 #include "runtime/thread_signals.h"
@@ -52,6 +56,34 @@ Result<void> keep_only(std::array<int, kStopDescriptor - 1> descriptors) {
   return {};
 }
 
+bool holds_loaded_library(std::string_view directory) {
+  while (directory.ends_with('/')) directory.remove_suffix(1);
+  const auto holds = [](dl_phdr_info* library, std::size_t, void* wanted) -> int {
+    const std::string_view path = library->dlpi_name;
+    return path.starts_with('/') &&
+           path.substr(0, path.rfind('/')) == *static_cast<std::string_view*>(wanted);
+  };
+  return ::dl_iterate_phdr(holds, &directory) != 0;
+}
+
+// Neither the shell nor a successor may search the mount, which nobody serves then. A search path can lead
+// there through a symbolic link, so only the directories in use remain. The settings are in the records.
+std::vector<std::string> successor_environment(const std::string& mount_point) {
+  std::vector<std::string> out{"MOUNT_POINT=" + mount_point};
+  for (char** each = environ; *each != nullptr; ++each) {
+    const std::string_view variable = *each, name = variable.substr(0, variable.find('=') + 1);
+    if (name == "MOUNT_POINT=" || name == "CLAUDEFS_CONFIG=" || name == "PATH=") continue;
+    std::vector<std::string_view> kept;
+    for (const auto part : std::views::split(variable.substr(name.size()), ':')) {
+      const std::string_view value(part);
+      if (value == mount_point || value.starts_with(mount_point + "/")) continue;
+      if (name != "LD_LIBRARY_PATH=" || holds_loaded_library(value)) kept.push_back(value);
+    }
+    if (!kept.empty()) out.push_back(fmt::format("{}{}", name, fmt::join(kept, ":")));
+  }
+  return out;
+}
+
 struct Shell {
   pid_t pid = 0;
   int input = -1;  // the shell acts when this is closed
@@ -71,12 +103,10 @@ Result<Shell> start_shell(const MountWatchdog::Held& held) {
   ::posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGMASK);
   const char* arguments[] = {"sh", "-c", held.memory ? kRestartScript : kAbortScript, "fuse-watchdog",
                              nullptr};
-  std::string mount_point = "MOUNT_POINT=" + held.mount_point;
-  std::vector<char*> variables;
-  for (char** each = environ; held.memory && *each != nullptr; ++each)
-    if (!std::string_view(*each).starts_with("MOUNT_POINT=")) variables.push_back(*each);
-  variables.push_back(mount_point.data());
-  variables.push_back(nullptr);
+  std::vector<std::string> environment;
+  if (held.memory) environment = successor_environment(held.mount_point);
+  std::vector<char*> variables(environment.size() + 1);
+  std::ranges::transform(environment, variables.begin(), [](std::string& each) { return each.data(); });
   Shell shell{.input = ends[1]};
   const int error = ::posix_spawn(&shell.pid, "/bin/sh", &files, &attributes, const_cast<char**>(arguments),
                                   variables.data());

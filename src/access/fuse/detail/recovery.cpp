@@ -4,6 +4,7 @@
 #include "access/fuse/detail/newer.h"
 #include "access/fuse/detail/session.h"
 #include "base/log.h"
+#include "base/mutant.h"
 #include "client/record_store.h"
 #include "meta/lease_operations.h"
 #include "wire/codec.h"
