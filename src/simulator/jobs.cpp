@@ -45,6 +45,9 @@ void Jobs::begin(sim::RandomStream random) {
   if (random.coin())
     shared_jobs_.emplace_back(cluster_, name + "-shared", sim::RandomStream(random.next(), "shared"),
                               complain);
+  if (random.coin())
+    recovery_jobs_.emplace_back(cluster_, name + "-recovery", sim::RandomStream(random.next(), "recovery"),
+                                complain);
 }
 
 void Jobs::leave() {
@@ -55,6 +58,7 @@ void Jobs::leave() {
   snapshot_jobs_.clear();
   retention_jobs_.clear();
   shared_jobs_.clear();
+  recovery_jobs_.clear();
 }
 
 // With names=sync, so that all is durable and the servers spread the directories over the shards.

@@ -8,6 +8,7 @@
 #include "simulator/job_series.h"
 #include "simulator/job_tree.h"
 #include "simulator/outage_job.h"
+#include "simulator/recovery_job.h"
 #include "simulator/retention_job.h"
 #include "simulator/shared_directory_job.h"
 #include "simulator/snapshot_job.h"
@@ -50,6 +51,7 @@ class Jobs {
   std::deque<SnapshotJob> snapshot_jobs_;
   std::deque<RetentionJob> retention_jobs_;
   std::deque<SharedDirectoryJob> shared_jobs_;
+  std::deque<RecoveryJob> recovery_jobs_;
   u64 begun_ = 0;
 };
 

@@ -1,0 +1,183 @@
+// Recovery jobs on a small cluster whose servers restart. CFS_RECOVERY_SEEDS=FIRST-LAST runs other seeds, and
+// CFS_RECOVERY_LOG=1 shows each call.
+#include "simulator/recovery_job.h"
+
+#include <gtest/gtest.h>
+
+#include <cstdio>
+#include <cstdlib>
+
+#include "base/log.h"
+#include "base/mutant.h"
+#include "meta/history/commands.h"
+#include "sim/run.h"
+
+namespace claudefs::simulator {
+namespace {
+
+using namespace std::chrono_literals;
+
+// Returns the first violation.
+std::string run_recovery_job(u64 seed) {
+  Cluster cluster({.seed = seed,
+                   .servers = seed % 4 == 0 ? 3u : 1u,
+                   .clients = 0,
+                   .shards = 3,
+                   .trash = seed % 5 == 0,
+                   .split_at = seed % 3 == 0 ? 6u : 0u,
+                   .random_delegation = seed % 7 == 0});
+  for (const auto& server : cluster.servers()) cluster.start_server(*server);
+  std::string violation;
+  sim::RandomStream random(seed, "restarts");
+  RecoveryJob job(cluster, "job", sim::RandomStream(seed, "job"), [&](const std::string& why) {
+    if (violation.empty()) violation = why;
+  });
+  for (int step = 1; !job.is_done() && violation.empty(); ++step) {
+    if (step == 12'000) return "the job does not end";
+    cluster.world().run_for(100ms);
+    if (seed % 2 == 0 && random.between(0, 100) == 0 && cluster.all_serve())
+      cluster.restart_server(*cluster.servers()[random.between(0, cluster.servers().size() - 1)]);
+  }
+  return violation;
+}
+
+void prepare_recovery_test() {
+  if (std::getenv("CFS_RECOVERY_LOG") == nullptr)
+    log::set_sink([](log::Level, std::string_view) {});
+  else
+    log::set_level(log::Level::debug);
+#ifdef CLAUDEFS_MUTANTS
+  if (const char* bug = std::getenv("CLAUDEFS_MUTANT")) Mutant::select(bug);
+#endif
+}
+
+TEST(RecoveryJobs, a_killed_mount_loses_nothing) {
+  prepare_recovery_test();
+  unsigned first = 1, last = std::getenv("CLAUDEFS_MUTANT") == nullptr ? 12 : 400;
+  if (const char* seeds = std::getenv("CFS_RECOVERY_SEEDS"))
+    ASSERT_EQ(std::sscanf(seeds, "%u-%u", &first, &last), 2);
+  for (u64 seed = first; seed <= last; ++seed) {
+    EXPECT_EQ(run_recovery_job(seed), "") << "seed " << seed;
+    if (HasFailure() && std::getenv("CLAUDEFS_MUTANT") != nullptr) break;
+  }
+}
+
+// Single kills of a mount that writes back only when it must.
+class KilledMount : public ::testing::TestWithParam<client::NameSync> {
+ protected:
+  static constexpr u32 kUid = 1001;
+
+  KilledMount() {
+    prepare_recovery_test();
+    cluster.start_server(*cluster.servers().front());
+    while (!has_level(cluster, store::kNewestFormat)) cluster.world().run_for(1s);
+    client::ClusterMount::Settings settings = cluster.mount_settings(meta::kDefaultVolumeName, GetParam());
+    settings.files.replay = true;
+    settings.files.write_back_after = 1h;
+    mount.start(settings, 1);
+    other.start(cluster.mount_settings(meta::kDefaultVolumeName), 1);
+    EXPECT_TRUE(run(other.call({.verb = Verb::chmod, .inode = meta::kRootInode, .number = 0777})));
+  }
+  template <class T>
+  T run(runtime::Task<T> task) {
+    return sim::run(cluster.world(), host, std::move(task)).value();
+  }
+  template <class Op>
+  typename Op::Reply ask(ShardId shard, Op op) {
+    Server& server = *cluster.servers().front();
+    return sim::run(cluster.world(), *server.machine, server.node->service().call_op(shard, op)).value().value();
+  }
+  Errc call(const MountUser& user, Verb verb, const CallReply& file, std::string bytes = {}) {
+    const auto reply = run(user.call({verb, file.inode.id, {}, file.handle, 0, std::move(bytes)}));
+    return reply ? Errc::ok : reply.error().code;
+  }
+  CallReply create(const MountUser& user, std::string name, InodeId parent = meta::kRootInode) {
+    return run(user.call({Verb::create, parent, std::move(name)})).value();
+  }
+  void kill() {
+    mount.kill_after(0ns);
+    cluster.world().run_for(3s);
+  }
+  // Kills the process, after a change of each copy of `text` in its memory.
+  void damage(std::string_view text) {
+    const MutableByteSpan all = mount.memory().first(mount.files().options().records->used_bytes() + 1_MiB);
+    const std::string_view chars(reinterpret_cast<const char*>(all.data()), all.size());
+    ASSERT_TRUE(chars.contains(text));
+    for (std::size_t at = 0; (at = chars.find(text, at)) != chars.npos;) all[at] ^= std::byte{1};
+    kill();
+  }
+  void expect_kept_for_recovery(const CallReply& file, const std::string& name, const std::string& content) {
+    EXPECT_EQ(call(own, Verb::fsync, file), Errc::io_error);
+    EXPECT_EQ(run(rival.read_file(file.inode.id)).value(), "");
+    const std::set<std::string> names = run(rival.list(meta::kRootInode)).value();
+    const auto recovery = names.lower_bound("lost+found-1001-");
+    ASSERT_TRUE(recovery != names.end());
+    InodeId at = meta::kRootInode;
+    for (const std::string& part : {*recovery, std::string("files"), name})
+      at = run(rival.call({Verb::lookup, at, part})).value().inode.id;
+    EXPECT_EQ(run(rival.read_file(at)).value(), content);
+  }
+
+  Cluster cluster{{.seed = 1, .servers = 1, .clients = 0, .shards = 2}};
+  sim::Node& host = cluster.world().add_node("programs");
+  RecoveringMount mount{host, "killed", {1, "killed"}}, other{host, "other", {1, "other"}};
+  const MountUser own{mount, kUid}, rival{other, kUid};
+};
+INSTANTIATE_TEST_SUITE_P(Names, KilledMount, ::testing::Values(client::NameSync::fast, client::NameSync::sync));
+
+TEST_P(KilledMount, keeps_the_changes_of_damaged_records_for_recovery) {
+  const CallReply file = create(own, "f");
+  ASSERT_EQ(call(own, Verb::fsync, file), Errc::ok);
+  ASSERT_EQ(call(own, Verb::write, file, "the first write"), Errc::ok);
+  ASSERT_EQ(call(own, Verb::write, file, "second"), Errc::ok);
+  damage("the first write");
+  expect_kept_for_recovery(file, "f", "second");
+}
+
+TEST_P(KilledMount, keeps_them_also_without_the_record_of_its_session) {
+  const CallReply file = create(own, "f");
+  ASSERT_EQ(call(own, Verb::fsync, file), Errc::ok);
+  ASSERT_EQ(call(own, Verb::write, file, "bytes"), Errc::ok);
+  std::vector<std::byte> copy(mount.memory().begin(), mount.memory().begin() + 32_MiB);
+  damage(client::RecordStore({copy}).found(client::RecordKind::session).at(0).body.text());
+  expect_kept_for_recovery(file, "f", "bytes");
+}
+
+TEST_P(KilledMount, repeats_an_error_that_is_reported_only_once) {
+  const CallReply file = create(own, "f");
+  ASSERT_EQ(call(own, Verb::write, file, "some bytes"), Errc::ok);
+  damage("some bytes");
+  mount.kill_before_next_reply();
+  EXPECT_EQ(call(own, Verb::sync, {}), Errc::io_error);
+  EXPECT_EQ(call(own, Verb::sync, {}), Errc::ok);
+}
+
+TEST_P(KilledMount, gives_back_the_quota_that_was_set_aside) {
+  meta::SetQuota limit{{meta::QuotaKind::user, meta::kDefaultVolume, kUid}, {.hard = {1_MiB, 0}}};
+  ask(meta::home_of(limit.subject, 2), limit);
+  cluster.world().run_for(2s);
+  const CallReply file = create(own, "f");
+  const std::string bytes(100_KiB, 'x');
+  for (int i = 0; i < 4; ++i) ASSERT_EQ(call(own, Verb::append, file, bytes), Errc::ok);
+  kill();
+  ASSERT_TRUE(run(own.close(file.inode.id, file.handle)));
+  EXPECT_EQ(run(rival.read_file(file.inode.id)).value().size(), 400_KiB);
+  const CallReply rest = create(rival, "g");
+  EXPECT_EQ(call(rival, Verb::write, rest, std::string(620_KiB, 'y')), Errc::ok);
+  EXPECT_EQ(call(rival, Verb::fsync, rest), Errc::ok);
+}
+
+TEST_P(KilledMount, buffers_nothing_while_a_snapshot_is_taken) {
+  InodeId directory{};
+  for (int i = 0; directory == InodeId{} || directory.shard() == ShardId{0}; ++i)
+    directory = run(rival.call({Verb::make_directory, meta::kRootInode, std::to_string(i)})).value().inode.id;
+  const CallReply file = create(own, "f", directory);
+  ASSERT_TRUE(run(own.list(meta::kRootInode)));
+  ask(ShardId{0}, meta::FlushClients{{meta::kDefaultVolume, meta::SnapshotId{1}}});
+  kill();
+  ASSERT_EQ(call(own, Verb::write, file, "bytes"), Errc::ok);
+  EXPECT_EQ(mount.files().dirty_bytes(), 0u);
+}
+
+}  // namespace
+}  // namespace claudefs::simulator
