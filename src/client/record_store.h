@@ -45,6 +45,9 @@ enum class RecordKind : u8 {
   losses,
   removed_directory,
   snapshot_id,
+  write_through,
+  allowance,
+  quota_reserve,  // the body is the file's ID as a number
   count,
 };
 

@@ -112,7 +112,8 @@ void RecoveringMount::kill() {
   if (process_.mount == nullptr) return;
   log::debug("simulator", "a mount is killed", {log::kv("machine", process_.node->name())});
   end_process();
-  after(is_killing_ && random_.chance(15'000) ? random_.between_times(8s, 15s) : any_delay(12), [this] { launch(); });
+  after(is_killing_ && random_.chance(15'000) ? random_.between_times(8s, 15s) : any_delay(12),
+        [this] { launch(); });
 }
 
 u64 RecoveringMount::sessions_lost() const {
@@ -121,7 +122,7 @@ u64 RecoveringMount::sessions_lost() const {
 
 Task<Result<CallReply>> RecoveringMount::call(SystemCall request) {
   if (const auto cached = attributes_.find(request.inode);
-      request.verb == Verb::stat && cached != attributes_.end() &&
+      request.verb == CallVerb::stat && cached != attributes_.end() &&
       process_.node->executor().now() < cached->second.valid_until)
     co_return CallReply{.inode = cached->second.inode};
   const auto call = std::make_shared<Call>(host_.executor(), std::move(request));
@@ -172,9 +173,10 @@ Task<Result<CallReply>> RecoveringMount::execute(std::shared_ptr<Call> call, boo
   if (earlier && earlier->error != Errc::ok)
     reply = fail(earlier->error, "so it failed in a dead process");
   else
-    reply = co_await perform(&files, request, call->id, received_bytes(files.options(), request.bytes)).result();
+    reply =
+        co_await perform(&files, request, call->id, received_bytes(files.options(), request.bytes)).result();
   // A release has no record of its result, because Linux ignores that.
-  if (!reply && is_resent && request.verb == Verb::release && reply.error().code == Errc::stale)
+  if (!reply && is_resent && request.verb == CallVerb::release && reply.error().code == Errc::stale)
     co_return CallReply();
   co_return reply;
 }
@@ -190,18 +192,18 @@ Task<Result<CallReply>> RecoveringMount::borrow(const Call& call) {
 }
 
 void RecoveringMount::update_caches(const SystemCall& request, const client::Inode& replied, bool is_lent) {
-  const Verb verb = request.verb;
-  if (verb == Verb::unlink || verb == Verb::rename)
+  const CallVerb verb = request.verb;
+  if (verb == CallVerb::unlink || verb == CallVerb::rename)
     attributes_.clear();
-  else if (verb != Verb::read && verb != Verb::fsync)
+  else if (verb != CallVerb::read && verb != CallVerb::fsync)
     attributes_.erase(request.inode);
   if (is_lent) return;
   client::FileSystem& files = process_.mount->files();
-  if (borrowers_ && verb == Verb::write) files.lending().lend_for_writing(request.handle);
+  if (borrowers_ && verb == CallVerb::write) files.lending().lend_for_writing(request.handle);
   if (replied.id == InodeId{}) return;
   known_.insert(replied.id);
   if (replied.type != client::FileType::regular) return;
-  if (verb == Verb::stat && !files.kernel_lags(replied))
+  if (verb == CallVerb::stat && !files.kernel_lags(replied))
     attributes_[replied.id] = {replied, process_.node->executor().now() + files.give_attributes(replied.id)};
   files.give_size(replied.id, replied.size, client::SizeReply::if_newest);
   if (borrowers_) files.lending().lend(replied.id);

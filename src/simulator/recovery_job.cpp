@@ -40,7 +40,7 @@ runtime::Task<void> RecoveryJob::run() {
   for (u32 i = 0; i < kRecoveryRounds && done; ++i) done = co_await round();
   own_->set_killing(false);
   if (!done && lost_before_table_) {  // after a sync, each mount knows whether its session has expired
-    const SystemCall sync{Verb::sync};
+    const SystemCall sync{CallVerb::sync};
     for (const MountUser user : {own(), other()}) (void)co_await user.call(sync).result();
   }
   const bool may_conflict = lost_before_table_ && *lost_before_table_ != sessions_lost();
@@ -59,11 +59,11 @@ RecoveryJob::Task<void> RecoveryJob::prepare() {
   const MountUser root{*other_, 0};
   std::vector<InodeId> directories;
   for (const char* suffix : {".a", ".b"}) {
-    const SystemCall make{Verb::make_directory, meta::kRootInode, name_ + suffix};
+    const SystemCall make{CallVerb::make_directory, meta::kRootInode, name_ + suffix};
     directories.push_back((co_await root.call(make)).inode.id);
   }
   for (InodeId* file : {&log_, &table_}) {
-    const SystemCall create{Verb::create, directories.back(), file == &log_ ? "log" : "table"};
+    const SystemCall create{CallVerb::create, directories.back(), file == &log_ ? "log" : "table"};
     const CallReply made = co_await root.call(create);
     *file = made.inode.id;
     co_await root.close(*file, made.handle);
@@ -89,7 +89,7 @@ RecoveryJob::Task<void> RecoveryJob::round() {
   for (Result<void>& done : co_await runtime::join_all(host_.node->executor(), std::move(work)))
     co_await std::move(done);
   while (cluster_.world().now() < healed_) co_await host_.node->executor().sleep(1s);
-  const SystemCall sync{Verb::sync};
+  const SystemCall sync{CallVerb::sync};
   for (const MountUser user : {own(), other()}) co_await user.call(sync);
   co_await verify();
   lost_before_table_.reset();
@@ -106,9 +106,9 @@ RecoveryJob::Task<void> RecoveryJob::run_program(RecoveryProgram* program) {
 }
 
 RecoveryJob::Task<void> RecoveryJob::append_to_log(MountUser user) {
-  SystemCall request{.verb = Verb::open, .inode = log_, .number = kOpenPastCache};
+  SystemCall request{.verb = CallVerb::open, .inode = log_, .number = kOpenPastCache};
   request.handle = (co_await user.call(request)).handle;
-  request.verb = Verb::append;
+  request.verb = CallVerb::append;
   for (u64 left = random_.between(5, 25); left != 0; --left) {
     request.bytes = *lines_.insert(fmt::format("{:{}}", ++serial_, one_in(8) ? 9000 : 10)) + "\n";
     co_await user.call(request);
@@ -120,9 +120,9 @@ RecoveryJob::Task<void> RecoveryJob::append_to_log(MountUser user) {
 // Each row is written once, so that the mounts get range leases.
 RecoveryJob::Task<void> RecoveryJob::fill_table(MountUser user) {
   constexpr u64 kRows = 16, kRowBytes = 4_KiB;
-  SystemCall request{.verb = Verb::open, .inode = table_, .number = kOpenToWrite};
+  SystemCall request{.verb = CallVerb::open, .inode = table_, .number = kOpenToWrite};
   request.handle = (co_await user.call(request)).handle;
-  request.verb = Verb::write;
+  request.verb = CallVerb::write;
   const u64 first = rows_.size();
   rows_.resize(first + kRows * kRowBytes);
   for (u64 row = 0; row < kRows; ++row) {
@@ -170,13 +170,16 @@ RecoveryJob::Task<void> RecoveryJob::verify() {
   for (const auto line : std::views::split(log, '\n'))
     if (!line.empty()) lines.emplace(line.begin(), line.end());
   if (lines != lines_)
-    co_return fail(Errc::corrupt, fmt::format("the log has {} lines; {} were appended", lines.size(), lines_.size()));
+    co_return fail(Errc::corrupt,
+                   fmt::format("the log has {} lines; {} were appended", lines.size(), lines_.size()));
   if (co_await reader.read_file(table_) != rows_) co_return fail(Errc::corrupt, "rows of the table differ");
   for (const std::string& name : co_await reader.list(meta::kRootInode))
-    if (name.starts_with(fmt::format("lost+found-{}-", uid_))) co_return fail(Errc::corrupt, "there is " + name);
-  const SystemCall count{Verb::count_handles};
+    if (name.starts_with(fmt::format("lost+found-{}-", uid_)))
+      co_return fail(Errc::corrupt, "there is " + name);
+  const SystemCall count{CallVerb::count_handles};
   if (const u64 open = (co_await writer.call(count)).number; open != handles)
-    co_return fail(Errc::corrupt, fmt::format("the mount has {} open files; programs have {}", open, handles));
+    co_return fail(Errc::corrupt,
+                   fmt::format("the mount has {} open files; programs have {}", open, handles));
   co_return Result<void>();
 }
 

@@ -8,7 +8,7 @@
 
 namespace claudefs::simulator {
 
-enum class Verb : u8 {
+enum class CallVerb : u8 {
   // On `name` in the directory `inode`.
   lookup,
   create,
@@ -47,7 +47,7 @@ enum class Verb : u8 {
 enum OpenMode : u8 { kOpenToRead, kOpenToWrite, kOpenPastCache, kOpenTruncated };
 
 struct SystemCall {
-  Verb verb{};
+  CallVerb verb{};
   InodeId inode{};
   std::string name = {};
   client::HandleId handle{};

@@ -59,7 +59,8 @@ class RecordStoreTest : public ::testing::Test {
       copy_bytes(as_bytes(text), data.back().data());
     }
     const ByteSpan body = as_bytes(texts.front());
-    Record record = is_published ? store->prepare(RecordKind::write, body, data) : store->put(RecordKind::write, body, data);
+    Record record = is_published ? store->prepare(RecordKind::write, body, data)
+                                 : store->put(RecordKind::write, body, data);
     const Order order{is_published, ++serial};
     if (is_published) store->publish(record);
     if (is_published) visible[order] = texts;
@@ -157,7 +158,8 @@ TEST_F(RecordStoreTest, AFullMemoryCountsAsDamage) {
   begin(RecordStore::kMinMemory);
   const Buffer data = Buffer::zeros(600'000);
   std::vector<Record> records;
-  while (records.emplace_back(store->put(RecordKind::write, ByteSpan(), {&data, 1}))) ASSERT_LT(records.size(), 10u);
+  while (records.emplace_back(store->put(RecordKind::write, ByteSpan(), {&data, 1})))
+    ASSERT_LT(records.size(), 10u);
   EXPECT_EQ(store->allocate(data.size()).size(), data.size());
   store->commit();
   EXPECT_TRUE(RecordStore(copy()).is_damaged());

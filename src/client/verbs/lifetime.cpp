@@ -19,7 +19,8 @@ Task<Result<void>> FileSystem::begin(std::optional<Handover> from) {
   if (!state.lease_session.has_connection())
     co_return fail(Errc::invalid_argument, "FileSystem::Parts needs rpc and pushes; ClusterMount has both");
   state.scope.spawn(state.session.watch_outage());
-  if (state.recorder && !state.recorder.store().found(RecordKind::session).empty())
+  if (state.recorder &&
+      (!state.recorder.store().found(RecordKind::session).empty() || state.recorder.store().is_damaged()))
     co_return co_await state.recovery.begin().result();
   co_await (from ? state.session.resume(*from) : state.session.open());
   if (from) co_await adopt_files(std::move(*from));

@@ -8,6 +8,7 @@ namespace {
 Task<void> flush_for_snapshot(State* state, std::shared_ptr<runtime::Promised<Result<void>>> done) {
   Result<void> flushed = co_await state->flush_files();
   if (flushed) flushed = co_await state->held.flush();
+  state->recorder.commit();  // a successor must not buffer either
   done->set(std::move(flushed));
 }
 

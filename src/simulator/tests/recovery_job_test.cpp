@@ -76,7 +76,7 @@ class KilledMount : public ::testing::TestWithParam<client::NameSync> {
     settings.files.write_back_after = 1h;
     mount.start(settings, 1);
     other.start(cluster.mount_settings(meta::kDefaultVolumeName), 1);
-    EXPECT_TRUE(run(other.call({.verb = Verb::chmod, .inode = meta::kRootInode, .number = 0777})));
+    EXPECT_TRUE(run(other.call({.verb = CallVerb::chmod, .inode = meta::kRootInode, .number = 0777})));
   }
   template <class T>
   T run(runtime::Task<T> task) {
@@ -85,14 +85,16 @@ class KilledMount : public ::testing::TestWithParam<client::NameSync> {
   template <class Op>
   typename Op::Reply ask(ShardId shard, Op op) {
     Server& server = *cluster.servers().front();
-    return sim::run(cluster.world(), *server.machine, server.node->service().call_op(shard, op)).value().value();
+    return sim::run(cluster.world(), *server.machine, server.node->service().call_op(shard, op))
+        .value()
+        .value();
   }
-  Errc call(const MountUser& user, Verb verb, const CallReply& file, std::string bytes = {}) {
+  Errc call(const MountUser& user, CallVerb verb, const CallReply& file, std::string bytes = {}) {
     const auto reply = run(user.call({verb, file.inode.id, {}, file.handle, 0, std::move(bytes)}));
     return reply ? Errc::ok : reply.error().code;
   }
   CallReply create(const MountUser& user, std::string name, InodeId parent = meta::kRootInode) {
-    return run(user.call({Verb::create, parent, std::move(name)})).value();
+    return run(user.call({CallVerb::create, parent, std::move(name)})).value();
   }
   void kill() {
     mount.kill_after(0ns);
@@ -107,14 +109,14 @@ class KilledMount : public ::testing::TestWithParam<client::NameSync> {
     kill();
   }
   void expect_kept_for_recovery(const CallReply& file, const std::string& name, const std::string& content) {
-    EXPECT_EQ(call(own, Verb::fsync, file), Errc::io_error);
+    EXPECT_EQ(call(own, CallVerb::fsync, file), Errc::io_error);
     EXPECT_EQ(run(rival.read_file(file.inode.id)).value(), "");
     const std::set<std::string> names = run(rival.list(meta::kRootInode)).value();
     const auto recovery = names.lower_bound("lost+found-1001-");
     ASSERT_TRUE(recovery != names.end());
     InodeId at = meta::kRootInode;
     for (const std::string& part : {*recovery, std::string("files"), name})
-      at = run(rival.call({Verb::lookup, at, part})).value().inode.id;
+      at = run(rival.call({CallVerb::lookup, at, part})).value().inode.id;
     EXPECT_EQ(run(rival.read_file(at)).value(), content);
   }
 
@@ -123,21 +125,22 @@ class KilledMount : public ::testing::TestWithParam<client::NameSync> {
   RecoveringMount mount{host, "killed", {1, "killed"}}, other{host, "other", {1, "other"}};
   const MountUser own{mount, kUid}, rival{other, kUid};
 };
-INSTANTIATE_TEST_SUITE_P(Names, KilledMount, ::testing::Values(client::NameSync::fast, client::NameSync::sync));
+INSTANTIATE_TEST_SUITE_P(Names, KilledMount,
+                         ::testing::Values(client::NameSync::fast, client::NameSync::sync));
 
 TEST_P(KilledMount, keeps_the_changes_of_damaged_records_for_recovery) {
   const CallReply file = create(own, "f");
-  ASSERT_EQ(call(own, Verb::fsync, file), Errc::ok);
-  ASSERT_EQ(call(own, Verb::write, file, "the first write"), Errc::ok);
-  ASSERT_EQ(call(own, Verb::write, file, "second"), Errc::ok);
+  ASSERT_EQ(call(own, CallVerb::fsync, file), Errc::ok);
+  ASSERT_EQ(call(own, CallVerb::write, file, "the first write"), Errc::ok);
+  ASSERT_EQ(call(own, CallVerb::write, file, "second"), Errc::ok);
   damage("the first write");
   expect_kept_for_recovery(file, "f", "second");
 }
 
 TEST_P(KilledMount, keeps_them_also_without_the_record_of_its_session) {
   const CallReply file = create(own, "f");
-  ASSERT_EQ(call(own, Verb::fsync, file), Errc::ok);
-  ASSERT_EQ(call(own, Verb::write, file, "bytes"), Errc::ok);
+  ASSERT_EQ(call(own, CallVerb::fsync, file), Errc::ok);
+  ASSERT_EQ(call(own, CallVerb::write, file, "bytes"), Errc::ok);
   std::vector<std::byte> copy(mount.memory().begin(), mount.memory().begin() + 32_MiB);
   damage(client::RecordStore({copy}).found(client::RecordKind::session).at(0).body.text());
   expect_kept_for_recovery(file, "f", "bytes");
@@ -145,11 +148,11 @@ TEST_P(KilledMount, keeps_them_also_without_the_record_of_its_session) {
 
 TEST_P(KilledMount, repeats_an_error_that_is_reported_only_once) {
   const CallReply file = create(own, "f");
-  ASSERT_EQ(call(own, Verb::write, file, "some bytes"), Errc::ok);
+  ASSERT_EQ(call(own, CallVerb::write, file, "some bytes"), Errc::ok);
   damage("some bytes");
   mount.kill_before_next_reply();
-  EXPECT_EQ(call(own, Verb::sync, {}), Errc::io_error);
-  EXPECT_EQ(call(own, Verb::sync, {}), Errc::ok);
+  EXPECT_EQ(call(own, CallVerb::sync, {}), Errc::io_error);
+  EXPECT_EQ(call(own, CallVerb::sync, {}), Errc::ok);
 }
 
 TEST_P(KilledMount, gives_back_the_quota_that_was_set_aside) {
@@ -158,24 +161,25 @@ TEST_P(KilledMount, gives_back_the_quota_that_was_set_aside) {
   cluster.world().run_for(2s);
   const CallReply file = create(own, "f");
   const std::string bytes(100_KiB, 'x');
-  for (int i = 0; i < 4; ++i) ASSERT_EQ(call(own, Verb::append, file, bytes), Errc::ok);
+  for (int i = 0; i < 4; ++i) ASSERT_EQ(call(own, CallVerb::append, file, bytes), Errc::ok);
   kill();
   ASSERT_TRUE(run(own.close(file.inode.id, file.handle)));
   EXPECT_EQ(run(rival.read_file(file.inode.id)).value().size(), 400_KiB);
   const CallReply rest = create(rival, "g");
-  EXPECT_EQ(call(rival, Verb::write, rest, std::string(620_KiB, 'y')), Errc::ok);
-  EXPECT_EQ(call(rival, Verb::fsync, rest), Errc::ok);
+  EXPECT_EQ(call(rival, CallVerb::write, rest, std::string(620_KiB, 'y')), Errc::ok);
+  EXPECT_EQ(call(rival, CallVerb::fsync, rest), Errc::ok);
 }
 
 TEST_P(KilledMount, buffers_nothing_while_a_snapshot_is_taken) {
   InodeId directory{};
   for (int i = 0; directory == InodeId{} || directory.shard() == ShardId{0}; ++i)
-    directory = run(rival.call({Verb::make_directory, meta::kRootInode, std::to_string(i)})).value().inode.id;
+    directory =
+        run(rival.call({CallVerb::make_directory, meta::kRootInode, std::to_string(i)})).value().inode.id;
   const CallReply file = create(own, "f", directory);
   ASSERT_TRUE(run(own.list(meta::kRootInode)));
   ask(ShardId{0}, meta::FlushClients{{meta::kDefaultVolume, meta::SnapshotId{1}}});
   kill();
-  ASSERT_EQ(call(own, Verb::write, file, "bytes"), Errc::ok);
+  ASSERT_EQ(call(own, CallVerb::write, file, "bytes"), Errc::ok);
   EXPECT_EQ(mount.files().dirty_bytes(), 0u);
 }
 

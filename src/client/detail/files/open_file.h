@@ -14,6 +14,7 @@
 #include "client/detail/write/dirty_set.h"
 #include "client/detail/write/pending_writes.h"
 #include "client/detail/write/write_pattern.h"
+#include "client/record_store.h"
 #include "client/types.h"
 #include "runtime/sync.h"
 
@@ -126,6 +127,7 @@ struct OpenFile {
     meta::Hlc as_of{};  // the limits for which `bytes` was set aside; it does not count for later ones
     meta::Hlc charged_as_of{};  // the limits in force when `attributes` said who is charged for the file
     bool may_be_there = false;  // the shard may still hold some for us
+    Record record;              // from the first request on
     bool is_exact = true;       // nothing was overwritten, so the shard's reserve is no larger than `bytes`
     Allowances::Taken taken;    // if set, `bytes` came from there, and not from a reserve of the file
     u64 ahead = 0;              // how much to reserve beyond what the next write needs

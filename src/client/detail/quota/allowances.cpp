@@ -4,6 +4,7 @@
 
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "client/detail/recovery/records.h"
 #include "client/detail/session/session.h"
 
 namespace claudefs::client {
@@ -111,6 +112,9 @@ Task<Result<void>> Allowances::ask(Key key, Shared allowance, Use use) {
   const auto missing = [](i64 needed, i64 left) { return std::max<i64>(needed - std::max<i64>(left, 0), 0); };
   op.least = {missing(use.bytes, allowance->left.bytes), missing(use.inodes, allowance->left.inodes)};
   op.most = use + allowance->ahead;
+  if (common_.recorder && !allowance->record && !CFS_MUTANT(recovery_keeps_quota))
+    allowance->record = common_.recorder.store().put(RecordKind::allowance,
+                                                     wire::encode(SavedAllowance{key.first, key.second}));
   const Result<meta::TakeAllowanceReply> reply = co_await session_.command(key.first, op).result();
   // What was set aside for another session ends with it.
   if (session != session_count_) co_return fail(Errc::fenced, "the session has expired");
@@ -145,6 +149,20 @@ Task<Result<void>> Allowances::give_back(Key key, Shared allowance) {
   if (reply || session != session_count_) co_return Result<void>();
   allowance->left += op.back;
   co_return fail(reply.error());
+}
+
+void Allowances::inherit(ShardId shard, const meta::Payers& payers, Record record) {
+  const auto allowance = std::make_shared<Allowance>(common_.env.executor());
+  allowance->record = std::move(record);
+  allowances_[{shard, payers}] = allowance;
+  common_.scope.spawn(give_back_inherited({shard, payers}, allowance));
+}
+
+// Holds the turn from the start, so that this process has taken nothing there yet.
+Task<void> Allowances::give_back_inherited(Key key, Shared allowance) {
+  const auto turn = co_await allowance->asking.lock();
+  const meta::TakeAllowance op{.payers = key.second, .back = {INT64_MAX, INT64_MAX}};
+  if (co_await session_.command(key.first, op).result()) allowance->record = {};
 }
 
 Task<bool> Allowances::give_back_all() {

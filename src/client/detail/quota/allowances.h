@@ -53,6 +53,8 @@ class Allowances {
   // Gives back all that nothing needs now, since a limit is reached. False: there was nothing.
   Task<bool> give_back_all();
   void drop_all();  // the session has ended
+  // Gives back all that a dead process had there, after the replay of its changes.
+  void inherit(ShardId shard, const meta::Payers& payers, Record record);
 
  private:
   struct Allowance {
@@ -69,6 +71,7 @@ class Allowances {
     runtime::Instant not_before{};  // there was none: do not ask again until then
     bool asked_ahead = false;
     runtime::Mutex asking;
+    Record record;  // from the first request on
   };
   using Key = std::pair<ShardId, meta::Payers>;
   using Shared = std::shared_ptr<Allowance>;
@@ -77,6 +80,7 @@ class Allowances {
   Task<Result<void>> ask(Key key, Shared allowance, Use use);
   Task<void> ask_ahead(Key key, Shared allowance);
   Task<Result<void>> give_back(Key key, Shared allowance);
+  Task<void> give_back_inherited(Key key, Shared allowance);
   Task<void> watch();  // gives back what nobody has used for a while
 
   Common common_;

@@ -60,6 +60,9 @@ Task<Result<bool>> QuotaReserve::reserve(FilePtr file, u64 bytes, CommitAll comm
     const SessionId used = session_.id();
     const meta::Hlc as_of = leaders_.limited_at(shard);
     const meta::Payers payers = meta::payers_of(file->attributes);
+    Recorder& recorder = session_.common().recorder;
+    if (recorder && !file->quota.record && !CFS_MUTANT(recovery_keeps_quota))
+      file->quota.record = recorder.store().put(RecordKind::quota_reserve, file->id().value);
     const Result<meta::ReserveQuotaReply> reply = co_await session_.command(shard, std::move(op)).result();
     if (!reply && reply.error().code == Errc::quota_exceeded) {
       file->quota.may_be_there = true;

@@ -52,10 +52,14 @@ bool has_pending_changes(const RecordStore& store) {
 Task<Result<void>> Recovery::begin() {
   Recorder& recorder = state_.recorder;
   RecordStore& store = recorder.store();
-  const SavedSession session = body_of<SavedSession>(store.found(RecordKind::session).back());
+  // Without its record, a new session takes over, with numbers that no process has reached.
+  SavedSession session{.request_bound = u64{1} << 48, .handle_bound = u64{1} << 48};
+  for (const RecordStore::Found& found : store.found(RecordKind::session))
+    session = body_of<SavedSession>(found);
   co_await state_.session.recover(session.id, session.level, session.request_bound);
   is_under_way_ = state_.inherited.exist = true;
-  recorder.set(RecordKind::session, 0, std::move(store.take(RecordKind::session).back().record));
+  for (RecordStore::Found& found : store.take(RecordKind::session))
+    recorder.set(RecordKind::session, 0, std::move(found.record));
   state_.files.continue_handles(session.handle_bound);
   std::map<InodeId, SnapshotInode> snapshot_ids;
   for (RecordStore::Found& found : store.take(RecordKind::snapshot_id)) {
@@ -68,6 +72,10 @@ Task<Result<void>> Recovery::begin() {
     state_.note_removed(body_of<Inode>(found));
   for (const RecordStore::Found& found : store.take(RecordKind::losses))
     state_.held.restore_losses(body_of<SavedLosses>(found));
+  for (const RecordStore::Found& found : store.take(RecordKind::write_through)) {
+    const auto [ref, until] = body_of<SavedWindow>(found);
+    state_.session.write_through().begin(ref, runtime::Instant{until});
+  }
   load_handles();
   load_results();
   load_replay();

@@ -42,7 +42,7 @@ struct DataReference {
 };
 
 constexpr std::size_t kMaxSlotBody = 32 << 10;
-constexpr u64 kOnlyPublished = u64{1} << 63;  // in the order
+constexpr u64 kOnlyPublished = u64{1} << 47;  // in the order
 constexpr u64 kFirstTransaction = 1;          // counts as committed, and has the published records
 
 RecordSlot& slot_at(std::byte* block) { return *reinterpret_cast<RecordSlot*>(block); }
@@ -60,7 +60,14 @@ u32 checksum_of_slot(std::byte* block) {
   return crc32c({block + kFrom, bytes_of_slot(slot_at(block)) - kFrom});
 }
 
-void store_last(u64& place, u64 value) { std::atomic_ref(place).store(value, std::memory_order_release); }
+// A number that changes in one store cannot be under a checksum, so its lowest 16 bits are its parity.
+u64 with_parity(u64 number) { return number << 16 | ((number ^ number >> 16 ^ number >> 32) & 0xffff); }
+u64 number_in(u64 word) { return word >> 16; }
+bool has_parity(u64 word) { return with_parity(number_in(word)) == word; }
+
+void store_last(u64& place, u64 number) {
+  std::atomic_ref(place).store(with_parity(number), std::memory_order_release);
+}
 
 std::shared_ptr<void> own_block(std::shared_ptr<SlabHeap> heap, std::byte* block) {
   return {block, [heap = std::move(heap)](void* it) { heap->free(static_cast<std::byte*>(it)); }};
@@ -68,6 +75,7 @@ std::shared_ptr<void> own_block(std::shared_ptr<SlabHeap> heap, std::byte* block
 
 bool is_intact(const SlabHeap& heap, const std::byte* memory, MutableByteSpan block) {
   const RecordSlot& slot = slot_at(block.data());
+  if (slot.order == 0 || !has_parity(slot.order)) return false;
   if (bytes_of_slot(slot) > block.size() || slot.kind >= RecordKind::count ||
       slot.checksum != checksum_of_slot(block.data()))
     return false;
@@ -102,13 +110,12 @@ u64 RecordStore::Found::number() const {
 RecordStore::RecordStore(RecordMemory memory)
     : memory_(memory.bytes.data()), heap_(std::make_shared<SlabHeap>(std::move(memory))) {
   static_assert(sizeof(Header) <= SlabHeap::kHeaderBytes);
-  if (header().committed == 0) header().committed = kFirstTransaction;
-  transaction_ = header().committed + 1;
-  net_count_ = header().net_counts[header().committed % 2];
+  if (header().committed == 0 && heap_->is_new()) store_last(header().committed, kFirstTransaction);
   load();
 }
 
-RecordStore::~RecordStore() = default;
+// Like the death of the process, this leaves the records of the last commit.
+RecordStore::~RecordStore() { heap_->freeze(); }
 
 RecordStore::Header& RecordStore::header() const { return *reinterpret_cast<Header*>(memory_); }
 
@@ -118,7 +125,7 @@ void RecordStore::load() {
   i64 count = 0;
   const auto load_record = [&](std::byte* block) {
     const RecordSlot& slot = slot_at(block);
-    Found found{.order = slot.order};
+    Found found{.order = number_in(slot.order)};
     std::vector<Buffer> item;
     for (const DataReference& each : std::span(references_of(block), slot.references)) {
       if (each.size != 0) {
@@ -139,26 +146,35 @@ void RecordStore::load() {
     found.record.store_ = this;
     found.record.slot_ = block;
     heap_->keep(block);
-    last_order_ = std::max<u64>(last_order_, slot.order & ~kOnlyPublished);
+    last_order_ = std::max<u64>(last_order_, found.order & ~kOnlyPublished);
     found_[static_cast<std::size_t>(slot.kind)].push_back(std::move(found));
     ++count;
   };
-  std::vector<std::size_t> sizes;
-  const std::vector<MutableByteSpan> slabs = heap_->record_slabs(sizes);
-  for (std::size_t i = 0; i < slabs.size(); ++i)
-    for (std::size_t at = 0; at < slabs[i].size(); at += sizes[i]) {
-      const MutableByteSpan block = slabs[i].subspan(at, sizes[i]);
-      RecordSlot& slot = slot_at(block.data());
-      if (slot.born == 0) continue;
-      const bool is_live = slot.born < transaction_ && (slot.died == 0 || slot.died >= transaction_);
-      if (is_live && is_intact(*heap_, memory_, block)) {
-        slot.died = 0;
-        load_record(block.data());
-        continue;
-      }
-      if (is_live) mark_damaged();
-      store_last(slot.born, 0);
+  std::vector<MutableByteSpan> blocks = heap_->record_blocks();
+  std::erase_if(blocks, [](MutableByteSpan block) { return slot_at(block.data()).born == 0; });
+  if (header().committed == 0 || !has_parity(header().committed)) {  // then all records count
+    mark_damaged();
+    u64 last = kFirstTransaction;
+    for (const MutableByteSpan block : blocks)
+      if (const u64 born = slot_at(block.data()).born; has_parity(born))
+        last = std::max(last, number_in(born));
+    store_last(header().committed, last);
+  }
+  transaction_ = number_in(header().committed) + 1;
+  net_count_ = header().net_counts[(transaction_ - 1) % 2];
+  for (const MutableByteSpan block : blocks) {
+    RecordSlot& slot = slot_at(block.data());
+    const bool is_live =
+        number_in(slot.born) < transaction_ && (slot.died == 0 || number_in(slot.died) >= transaction_);
+    if (!has_parity(slot.born) || !has_parity(slot.died)) mark_damaged();
+    if (is_live && is_intact(*heap_, memory_, block)) {
+      slot.died = 0;
+      load_record(block.data());
+      continue;
     }
+    if (is_live) mark_damaged();
+    store_last(slot.born, 0);
+  }
   heap_->end_load();
   for (std::vector<Found>& of_kind : found_) std::ranges::sort(of_kind, {}, &Found::order);
   const i64 counted = static_cast<i64>(static_cast<u64>(count) - header().published);
@@ -232,7 +248,7 @@ Record RecordStore::put(RecordKind kind, ByteSpan body, std::span<const Buffer> 
 
 void RecordStore::publish(const Record& record) {
   if (!record) return;
-  slot_at(record.slot_).order = ++last_order_ | kOnlyPublished;
+  store_last(slot_at(record.slot_).order, ++last_order_ | kOnlyPublished);
   store_last(slot_at(record.slot_).born, kFirstTransaction);
   std::atomic_ref(header().published).fetch_add(1);
 }
@@ -246,8 +262,8 @@ void RecordStore::erase(std::byte* block, std::vector<Buffer> data) {
   if (slot.born != 0) {
     const std::lock_guard lock(lock_);
     --net_count_;
-    if (slot.born != transaction_) {
-      slot.died = transaction_;
+    if (number_in(slot.born) != transaction_) {
+      store_last(slot.died, transaction_);
       erased_.push_back(block);
       std::ranges::move(data, std::back_inserter(erased_data_));
       has_changes_ = true;

@@ -4,6 +4,8 @@
 #include "client/detail/replay/pending.h"
 #include "client/handover.h"
 #include "client/record_store.h"
+#include "meta/allowance.h"
+#include "meta/snapshots.h"
 
 namespace claudefs::client {
 
@@ -132,6 +134,19 @@ struct SavedSnapshotId {
   InodeId id{};
   SnapshotInode inode;
   static auto fields(auto& self) { return field_list(self.id, self.inode); }
+};
+
+struct SavedWindow {  // RecordKind::write_through
+  meta::SnapshotRef ref;
+  i64 until = 0;  // a runtime::Instant
+  static auto fields(auto& self) { return field_list(self.ref, self.until); }
+};
+
+// The shard may have set quota aside for them.
+struct SavedAllowance {
+  ShardId shard{};
+  meta::Payers payers;
+  static auto fields(auto& self) { return field_list(self.shard, self.payers); }
 };
 
 // The checksum has shown that this executable wrote it.

@@ -27,6 +27,12 @@ Task<void> refresh_open_file(State* state, FilePtr file) {
   }
 }
 
+// If this fails, the reserve ends with the session.
+Task<void> release_dead_reserve(State* state, RecordStore::Found reserve) {
+  const meta::ReserveQuota op{.inode = InodeId{reserve.number()}, .release = true};
+  (void)co_await state->session.command(op.inode.shard(), op).result();
+}
+
 }  // namespace
 
 Task<void> Recovery::run(std::vector<InodeId> kernel_has) {
@@ -41,6 +47,10 @@ Task<void> Recovery::run(std::vector<InodeId> kernel_has) {
   state_.recorder.store().clear_damage();  // its consequences are recorded now
   state_.scope.spawn(drop_kernel_caches());
   for (InFlight& request : in_flight_) state_.scope.spawn(resolve(&request));
+  for (RecordStore::Found& found : state_.recorder.store().take(RecordKind::allowance)) {
+    const auto [shard, payers] = body_of<SavedAllowance>(found);
+    state_.allowances.inherit(shard, payers, std::move(found.record));
+  }
   state_.start_background_work();
   co_await state_.session.end_of_replay();
   state_.inherited.for_writing.clear();
@@ -108,6 +118,8 @@ Task<Result<Replayer::Resolved>> Recovery::resolve_pending(Pending* pending) {
 Task<void> Recovery::refresh_open_files() {
   std::vector<Task<void>> requests;
   for (const auto& [inode, file] : state_.files.all()) requests.push_back(refresh_open_file(&state_, file));
+  for (RecordStore::Found& reserve : state_.recorder.store().take(RecordKind::quota_reserve))
+    requests.push_back(release_dead_reserve(&state_, std::move(reserve)));
   co_await runtime::join_all(state_.env.executor(), std::move(requests));
 }
 

@@ -59,13 +59,12 @@ SlabHeap::SlabHeap(RecordMemory memory) : memory_(std::move(memory)), pools_(kPo
   }
 }
 
-std::vector<MutableByteSpan> SlabHeap::record_slabs(std::vector<std::size_t>& block_sizes) const {
+std::vector<MutableByteSpan> SlabHeap::record_blocks() const {
   std::vector<MutableByteSpan> out;
   for (u32 index = 0; index < slabs_.size(); ++index)
-    if (const Slab& slab = slabs_[index]; use_of(slab.pool) == Use::record) {
-      block_sizes.push_back(block_bytes(slab.pool));
-      out.emplace_back(start_of(index), slab.blocks * block_sizes.back());
-    }
+    if (const Slab& slab = slabs_[index]; use_of(slab.pool) == Use::record)
+      for (std::size_t block = 0, bytes = block_bytes(slab.pool); block < slab.blocks; ++block)
+        out.emplace_back(start_of(index) + block * bytes, bytes);
   return out;
 }
 
@@ -172,6 +171,7 @@ void SlabHeap::free(std::byte* block) {
   const auto offset = static_cast<std::size_t>(block - slabs_begin_);
   const auto index = static_cast<u32>(offset / kSlabBytes);
   const std::lock_guard lock(lock_);
+  if (is_frozen_) return;
   Slab& slab = slabs_[index];
   if (!slab.position) open(index);
   const std::size_t bytes = block_bytes(slab.pool);
@@ -183,6 +183,11 @@ void SlabHeap::free(std::byte* block) {
   slab.free.clear();
   slab.idle_since = trims_;
   idle_.push_back(index);
+}
+
+void SlabHeap::freeze() {
+  const std::lock_guard lock(lock_);
+  is_frozen_ = true;
 }
 
 bool SlabHeap::contains(ByteSpan bytes) const {

@@ -22,10 +22,12 @@ class SlabHeap {
   void free(std::byte* block);
   bool contains(ByteSpan bytes) const;
   void trim();
+  void freeze();  // free() has no effect from now on
   u64 used_bytes() const { return resident_slabs_ * kSlabBytes; }
 
   // For memory that a dead process has left: keep() the blocks that are in use, then call end_load().
-  std::vector<MutableByteSpan> record_slabs(std::vector<std::size_t>& block_sizes) const;
+  bool is_new() const { return slabs_.empty(); }
+  std::vector<MutableByteSpan> record_blocks() const;
   std::byte* data_block_around(u64 offset, u64 size) const;  // null: these bytes are not within one
   void keep(const std::byte* block);
   void end_load();
@@ -61,6 +63,7 @@ class SlabHeap {
   std::vector<u32> released_;
   std::atomic<u64> resident_slabs_ = 0;
   u64 trims_ = 0;
+  bool is_frozen_ = false;
   std::vector<std::vector<bool>> kept_;  // until end_load()
 };
 

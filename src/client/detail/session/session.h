@@ -215,7 +215,7 @@ class ClusterSession {
   Endings on_end_;
   RequestFilter* filter_ = nullptr;
   SnapshotReader snapshot_reader_;
-  WriteThroughWindows write_through_{common_.env};
+  WriteThroughWindows write_through_{common_};
   SessionId id_{};
   codec::DomainKey key_;
   meta::MountedVolume volume_;

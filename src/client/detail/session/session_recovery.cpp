@@ -8,11 +8,13 @@ namespace claudefs::client {
 // The key is not among the records. A session that attaches nowhere leaves nothing behind.
 Task<Result<void>> ClusterSession::recover(SessionId session, u32 level, u64 last_request) {
   co_await find_volume();
-  if (meta::volume_of(session) != volume_.id)
+  if (session != SessionId{} && meta::volume_of(session) != volume_.id)
     co_return fail(Errc::stale, fmt::format("the volume '{}' was deleted", volume_.name));
   const meta::OpenSessionReply other = co_await router_.call(ShardId{0}, open_request());
+  if (session == SessionId{}) session = other.session;
   level_ = level;
-  co_return co_await resume({.session = session, .last_request = last_request, .key = other.domain_key}).result();
+  co_return co_await resume({.session = session, .last_request = last_request, .key = other.domain_key})
+      .result();
 }
 
 // A shard answers all requests of one number alike. So a request without an effect either gets the reply of

@@ -1,23 +1,17 @@
 // While a snapshot is taken, a client acknowledges no change before the servers have it.
 #pragma once
 
+#include "client/detail/common.h"
 #include "meta/snapshots.h"
-#include "runtime/env.h"
 
 namespace claudefs::client {
 
 class WriteThroughWindows {
  public:
-  explicit WriteThroughWindows(runtime::Env& env) : env_(env) {}
-  // Requests of several nodes may overtake each other, so one that has ended does not begin again.
-  void begin(meta::SnapshotRef ref) {
-    Window& window = windows_[ref.volume];
-    if (window.id < ref.id || (window.id == ref.id && window.until))
-      window = {ref.id, env_.now() + meta::kWriteThroughTimeout};
-  }
-  void end(meta::SnapshotRef ref) {
-    if (Window& window = windows_[ref.volume]; window.id <= ref.id) window = {ref.id, std::nullopt};
-  }
+  explicit WriteThroughWindows(Common common) : env_(common.env), recorder_(common.recorder) {}
+  void begin(meta::SnapshotRef ref) { begin(ref, env_.now() + meta::kWriteThroughTimeout); }
+  void begin(meta::SnapshotRef ref, runtime::Instant until);
+  void end(meta::SnapshotRef ref);
   bool is_on() const {
     for (const auto& [volume, window] : windows_)
       if (window.until && env_.now() < *window.until) return true;
@@ -30,6 +24,7 @@ class WriteThroughWindows {
     std::optional<runtime::Instant> until;
   };
   runtime::Env& env_;
+  Recorder& recorder_;
   std::map<VolumeId, Window> windows_;
 };
 
