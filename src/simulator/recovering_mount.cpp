@@ -107,12 +107,11 @@ void RecoveringMount::kill_after(runtime::Duration delay) {
   after(delay, [this] { kill(); });
 }
 
-// Some successors come only after the session has expired.
 void RecoveringMount::kill() {
   if (process_.mount == nullptr) return;
   log::debug("simulator", "a mount is killed", {log::kv("machine", process_.node->name())});
   end_process();
-  after(is_killing_ && random_.chance(15'000) ? random_.between_times(8s, 15s) : any_delay(12),
+  after(may_come_late_ && random_.chance(25'000) ? random_.between_times(8s, 15s) : any_delay(12),
         [this] { launch(); });
 }
 

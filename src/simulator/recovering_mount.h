@@ -21,6 +21,7 @@ class RecoveringMount final : public client::KernelCaches, public client::LoanUs
 
   // While true, the process is killed around some calls, and during some recoveries.
   void set_killing(bool is_on) { is_killing_ = is_on; }
+  void allow_late_successors() { may_come_late_ = true; }  // after the session has expired
   void kill_after(runtime::Duration delay);
   void kill_before_next_reply() { kills_before_reply_ = true; }
   Task<void> pause(runtime::Duration time) { co_await host_.executor().sleep(time); }  // of a program
@@ -66,7 +67,8 @@ class RecoveringMount final : public client::KernelCaches, public client::LoanUs
   client::RecordMemory memory_;
   ExtraMachine process_;
   runtime::PerReactor<client::Borrower> borrowers_;  // empty with fewer than three reactors
-  bool is_started_ = false, is_serving_ = false, is_killing_ = false, kills_before_reply_ = false;
+  bool is_started_ = false, is_serving_ = false, is_killing_ = false, kills_before_reply_ = false,
+       may_come_late_ = false;
   u64 sessions_lost_ = 0;  // by the dead processes
   client::CallId last_call_{};
   std::map<client::CallId, std::shared_ptr<Call>> unanswered_;

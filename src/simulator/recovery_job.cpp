@@ -16,8 +16,13 @@ constexpr u32 kRecoveryRounds = 3;
 constexpr u32 kFirstRecoveryUid = 4000;
 }  // namespace
 
-RecoveryJob::RecoveryJob(Cluster& cluster, std::string name, sim::RandomStream random, Complain complain)
-    : cluster_(cluster), name_(std::move(name)), random_(random), complain_(std::move(complain)) {
+RecoveryJob::RecoveryJob(Cluster& cluster, std::string name, sim::RandomStream random, Complain complain,
+                         bool has_faults)
+    : cluster_(cluster),
+      name_(std::move(name)),
+      random_(random),
+      complain_(std::move(complain)),
+      has_outages_(has_faults) {
   host_.start(cluster.world(), name_ + ".programs");
   uid_ = kFirstRecoveryUid + static_cast<u32>(host_.node->index());
   own_.emplace(*host_.node, name_ + ".killed", sim::RandomStream(random_.next(), "killed"));
@@ -37,23 +42,26 @@ client::ClusterMount::Settings RecoveryJob::settings(client::NameSync names) {
 
 runtime::Task<void> RecoveryJob::run() {
   Result<void> done = co_await prepare();
-  for (u32 i = 0; i < kRecoveryRounds && done; ++i) done = co_await round();
+  for (u32 i = 0; i < kRecoveryRounds && done; ++i) {
+    has_outages_ |= i + 1 == kRecoveryRounds;
+    done = co_await round();
+  }
   own_->set_killing(false);
   if (!done && lost_before_table_) {  // after a sync, each mount knows whether its session has expired
     const SystemCall sync{CallVerb::sync};
     for (const MountUser user : {own(), other()}) (void)co_await user.call(sync).result();
   }
-  const bool may_conflict = lost_before_table_ && *lost_before_table_ != sessions_lost();
+  const bool may_conflict = has_outages_ && lost_before_table_ && *lost_before_table_ != sessions_lost();
   // The run's operator sets limits at random.
   if (!done && !may_conflict && done.error().code != Errc::quota_exceeded)
     complain_("a program notices that its mount was killed: " + done.error().to_string());
   done_ = true;
 }
 
-// The other mount has names=sync, so that the servers spread the directories over the shards.
+// If the other mount has names=sync, the servers spread the directories over the shards.
 RecoveryJob::Task<void> RecoveryJob::prepare() {
   while (!has_level(cluster_, meta::kReplayLevel)) co_await host_.node->executor().sleep(1s);
-  other_->start(settings(client::NameSync::sync), 1);
+  other_->start(settings(one_in(3) ? client::NameSync::fast : client::NameSync::sync), 1);
   const client::NameSync names = one_in(3) ? client::NameSync::sync : client::NameSync::fast;
   own_->start(settings(names), one_in(2) ? 1 : 3);
   const MountUser root{*other_, 0};
@@ -71,6 +79,8 @@ RecoveryJob::Task<void> RecoveryJob::prepare() {
   for (u64 number = random_.between(1, 3); number != 0; --number)
     programs_.emplace_back(own(), other(), directories, fmt::format("p{}-", number),
                            sim::RandomStream(random_.next(), "program"));
+  if (one_in(2))
+    programs_.emplace_back(other(), own(), directories, "q-", sim::RandomStream(random_.next(), "program"));
   co_return Result<void>();
 }
 
@@ -80,7 +90,8 @@ RecoveryJob::Task<void> RecoveryJob::round() {
   for (RecoveryProgram& program : programs_) work.push_back(run_program(&program));
   if (one_in(2)) work.push_back(append_to_log(own()));
   if (one_in(4)) work.push_back(append_to_log(other()));
-  if (one_in(3)) {
+  if (has_outages_) own_->allow_late_successors();
+  if (has_outages_ && one_in(2)) {
     cut_off();
   } else if (one_in(2)) {
     lost_before_table_ = sessions_lost();
@@ -92,6 +103,7 @@ RecoveryJob::Task<void> RecoveryJob::round() {
   const SystemCall sync{CallVerb::sync};
   for (const MountUser user : {own(), other()}) co_await user.call(sync);
   co_await verify();
+  if (!has_outages_ && sessions_lost() != 0) co_return fail(Errc::corrupt, "a session has expired");
   lost_before_table_.reset();
   CFS_PROBE(sim_recovery_judged, "the files of a mount are compared after its processes were killed");
   co_return Result<void>();
@@ -163,7 +175,7 @@ RecoveryJob::Task<void> RecoveryJob::verify() {
   u64 handles = 0;
   for (RecoveryProgram& program : programs_) {
     co_await program.compare_all();
-    handles += program.open_files();
+    handles += program.open_files_on(writer.mount);
   }
   const std::string log = co_await reader.read_file(log_);
   std::multiset<std::string> lines;

@@ -3,6 +3,7 @@
 //  - No call fails, and each takes effect exactly once.
 //  - Both mounts see every acknowledged change; the second one only later if the session has expired.
 //  - Handles and locks stay valid, and none is left behind.
+//  - A session expires only in an outage.
 //  - Nothing goes to lost+found, unless both mounts wrote to one file and a session has expired.
 #pragma once
 
@@ -15,7 +16,9 @@ namespace claudefs::simulator {
 
 class RecoveryJob {
  public:
-  RecoveryJob(Cluster& cluster, std::string name, sim::RandomStream random, Complain complain);
+  // `has_faults`: something else may make sessions expire.
+  RecoveryJob(Cluster& cluster, std::string name, sim::RandomStream random, Complain complain,
+              bool has_faults = true);
   ~RecoveryJob() { host_.crash(); }
   RecoveryJob(const RecoveryJob&) = delete;
   RecoveryJob& operator=(const RecoveryJob&) = delete;
@@ -53,6 +56,7 @@ class RecoveryJob {
   std::optional<u64> lost_before_table_;  // sessions, if this round writes to the table
   runtime::Instant healed_{};
   u64 serial_ = 0;
+  bool has_outages_;  // from some round on
   bool done_ = false;
 };
 

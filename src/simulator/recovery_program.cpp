@@ -84,6 +84,7 @@ RecoveryProgram::Task<void> RecoveryProgram::turn() {
   const u64 choice = random_.between(0, 19);
   if (choice < 3) return change_name();
   if (choice < 4) return change_directory();
+  if (choice < 5 && one_in(2)) return change_many_names();
   if (choice < 5) return look_from_other_mount();
   if (choice < 6) return compare_name(&own_, any_name());
   if (open_.empty() || (choice < 10 && open_.size() < kProgramHandles)) return open_file();
@@ -221,6 +222,19 @@ RecoveryProgram::Task<void> RecoveryProgram::change_name() {
     names_[to] = file;
   }
   co_await own_.call(request);
+  co_return Result<void>();
+}
+
+// If the other mount does the same, they share the directory.
+RecoveryProgram::Task<void> RecoveryProgram::change_many_names() {
+  for (u64 left = random_.between(4, 12); left != 0; --left) {
+    SystemCall request{CallVerb::create, directories_.front(), fmt::format("{}t{}", prefix_, ++serial_)};
+    const CallReply made = co_await own_.call(request);
+    co_await own_.close(made.inode.id, made.handle);
+    co_await own_.mount.pause(random_.between_times(0ms, 10ms));
+    request.verb = CallVerb::unlink;
+    co_await own_.call(request);
+  }
   co_return Result<void>();
 }
 

@@ -27,7 +27,9 @@ class RecoveryProgram {
                   sim::RandomStream random);
   Task<void> turn();
   Task<void> compare_all();  // after a sync
-  std::size_t open_files() const { return open_.size(); }
+  std::size_t open_files_on(const RecoveringMount& mount) const {
+    return &mount == &own_.mount ? open_.size() : 0;
+  }
 
  private:
   using Name = std::pair<InodeId, std::string>;
@@ -53,6 +55,7 @@ class RecoveryProgram {
   Task<void> use_handle(Open open);
   Task<void> change_attributes(FilePtr file);
   Task<void> change_name();
+  Task<void> change_many_names();
   Task<void> change_directory();
   Task<void> look_from_other_mount();
   Task<void> change_on_other_mount(Open open);

@@ -62,6 +62,9 @@ void State::start_replay(SessionId expired) {
       left.mapped.push_back(handle.file->id());
   }
   for (const auto& [inode, file] : files.all()) {
+    // This process may not have heard yet where its predecessor had attached.
+    if (recovery.is_under_way() && file->handles != 0 && std::ranges::count(left.shards, inode.shard()) == 0)
+      left.shards.push_back(inode.shard());
     if (file->name) left.names[inode] = names.last_link_of(inode).value_or(*file->name);
     if (file->is_closed_and_unlinked()) left.removed.insert(inode);
   }

@@ -28,14 +28,18 @@ std::string run_recovery_job(u64 seed) {
                    .random_delegation = seed % 7 == 0});
   for (const auto& server : cluster.servers()) cluster.start_server(*server);
   std::string violation;
+  const bool restarts_servers = seed % 2 == 0;
   sim::RandomStream random(seed, "restarts");
-  RecoveryJob job(cluster, "job", sim::RandomStream(seed, "job"), [&](const std::string& why) {
-    if (violation.empty()) violation = why;
-  });
+  RecoveryJob job(
+      cluster, "job", sim::RandomStream(seed, "job"),
+      [&](const std::string& why) {
+        if (violation.empty()) violation = why;
+      },
+      restarts_servers);
   for (int step = 1; !job.is_done() && violation.empty(); ++step) {
     if (step == 12'000) return "the job does not end";
     cluster.world().run_for(100ms);
-    if (seed % 2 == 0 && random.between(0, 100) == 0 && cluster.all_serve())
+    if (restarts_servers && random.between(0, 60) == 0 && cluster.all_serve())
       cluster.restart_server(*cluster.servers()[random.between(0, cluster.servers().size() - 1)]);
   }
   return violation;
@@ -67,10 +71,11 @@ class KilledMount : public ::testing::TestWithParam<client::NameSync> {
  protected:
   static constexpr u32 kUid = 1001;
 
-  KilledMount() {
+  explicit KilledMount(u32 level = store::kNewestFormat) {
     prepare_recovery_test();
+    cluster.servers().front()->reads = level;
     cluster.start_server(*cluster.servers().front());
-    while (!has_level(cluster, store::kNewestFormat)) cluster.world().run_for(1s);
+    while (!has_level(cluster, level)) cluster.world().run_for(1s);
     client::ClusterMount::Settings settings = cluster.mount_settings(meta::kDefaultVolumeName, GetParam());
     settings.files.replay = true;
     settings.files.write_back_after = 1h;
@@ -181,6 +186,24 @@ TEST_P(KilledMount, buffers_nothing_while_a_snapshot_is_taken) {
   kill();
   ASSERT_EQ(call(own, CallVerb::write, file, "bytes"), Errc::ok);
   EXPECT_EQ(mount.files().dirty_bytes(), 0u);
+}
+
+struct KilledMountOfFirstRelease : KilledMount {
+  KilledMountOfFirstRelease() : KilledMount(1) {}
+};
+INSTANTIATE_TEST_SUITE_P(Names, KilledMountOfFirstRelease, ::testing::Values(client::NameSync::fast));
+
+TEST_P(KilledMountOfFirstRelease, loses_nothing_and_repeats_nothing) {
+  const CallReply file = create(own, "f");
+  ASSERT_EQ(call(own, CallVerb::write, file, "bytes"), Errc::ok);
+  kill();
+  EXPECT_EQ(run(rival.read_file(file.inode.id)).value(), "bytes");
+  for (runtime::Duration delay = 10us; delay < 20ms; delay *= 2)
+    for (const CallVerb verb : {CallVerb::add_xattr, CallVerb::remove_xattr}) {
+      mount.kill_after(delay);
+      ASSERT_EQ(call(own, verb, file, "value"), Errc::ok);
+      cluster.world().run_for(100ms);
+    }
 }
 
 }  // namespace

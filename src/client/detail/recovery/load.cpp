@@ -152,6 +152,11 @@ void Recovery::load_pending() {
     if (file.basis.unwritten) basis.unwritten = file.basis.unwritten;
     if (file.name) left.names[inode] = {file.name->directory, file.name->name};
     if (file.is_removed) left.removed.insert(inode);
+    if (const FilePtr open = state_.files.find(inode)) {
+      open->attributes.data_version = file.basis.data_version;
+      open->attributes.uid = file.basis.owner.uid;
+      open->attributes.gid = file.basis.owner.gid;
+    }
   }
   for (const auto& [inode, file] : state_.files.all())
     if (file->name) left.names[inode] = *file->name;

@@ -40,6 +40,7 @@ class ReplayLog {
            files_.at(file.id).data_version == file.data_version;
   }
   meta::Caller owner_of(const PendingChange& change) const;
+  bool writes_records(const PendingChange& change) const;
 
   // For crash recovery. `keep_from`: the record of a change that has left the log and is still needed, or 0.
   void record(Recorder& recorder, SavedReplay& saved, u64 keep_from);
@@ -47,7 +48,6 @@ class ReplayLog {
 
  private:
   void add_buffer(InodeId file, PendingBuffer buffer, bool request_applied);
-  bool writes_records(const PendingChange& change) const;
   bool depends_on_conflict(const PendingChange& change) const;
 
   std::deque<PendingChange> changes_;

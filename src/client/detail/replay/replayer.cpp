@@ -54,7 +54,6 @@ void Replayer::start(Expired expired) {
   // This process may not have heard yet where its predecessor had attached.
   if (run_->is_inherited) {
     std::set<ShardId> shards = run_->shards;
-    for (const InodeId file : expired.unlinked) shards.insert(file.shard());
     shards.insert(expired.shards.begin(), expired.shards.end());
     expired.shards.assign(shards.begin(), shards.end());
   }
@@ -106,6 +105,12 @@ void Replayer::record() {
 
 // True while no session has expired: the changes are those of a dead process, whose leases last.
 bool Replayer::has_leases() const { return run_->is_inherited && run_->expired.size() == 1; }
+
+// A range lease covers only plain commits: for a batch, the leader would recall it and wait for this replay.
+// The first release knows no batches.
+bool Replayer::goes_alone(const PendingChange& change) const {
+  return has_leases() && (session_.level() < 2 || run_->log.writes_records(change));
+}
 
 // A delegated name is not reclaimed from a new leader.
 std::vector<std::vector<ReplayLog::Precondition>> Replayer::preconditions(std::size_t count) const {
@@ -173,7 +178,9 @@ Task<Result<void>> Replayer::replay_all() {
       if (run_->resumed == run_->expired.size()) co_return Result<void>();
       continue;
     }
-    const std::size_t count = log.batch_size(max);
+    std::size_t count = log.batch_size(max);
+    for (std::size_t i = 0; i < count; ++i)
+      if (goes_alone(log.changes()[i])) count = std::max<std::size_t>(i, 1);
     Result<void> done = fail(Errc::stale, "another client changed or locked what it depends on");
     if (count != 0)
       done = co_await (log.changes().front().basis.request_kind != 0 ? send_request() : send_batch(count))
@@ -262,6 +269,16 @@ Task<Result<void>> Replayer::send_batch(std::size_t count) {
     storing.push_back(with_stored_content(&session_, run_->log.changes()[i]));
   auto steps = co_await runtime::join_all(common_.env.executor(), std::move(storing));
   if (session_.id() != resumed) co_return fail(Errc::fenced);
+  if (const PendingChange& front = run_->log.changes().front(); goes_alone(front)) {
+    meta::Step step = co_await std::move(steps.front());
+    if (run_->log.writes_records(front)) {
+      meta::TimedWrite write = co_await wire::decode<meta::TimedWrite>(step.body);
+      write.shared = write.set_aside = true;  // its program was told that the quota has room
+      step.body = wire::encode(write);
+    }
+    co_await session_.send_for_replay(front.shard, step.kind, std::move(step.body), 1);
+    co_return Result<void>();
+  }
   const auto preconditions = this->preconditions(count);
   meta::ApplySteps batch;
   for (std::size_t i = 0; i < count; ++i) {

@@ -65,6 +65,7 @@ class Replayer {
   };
   void add(Expired expired);
   bool has_leases() const;
+  bool goes_alone(const PendingChange& change) const;
   std::vector<std::vector<ReplayLog::Precondition>> preconditions(std::size_t count) const;
   Task<void> run();
   Task<Result<void>> replay_all();

@@ -1,6 +1,6 @@
 // The session's part in crash recovery.
 #include "client/detail/session/session.h"
-#include "meta/allowance.h"
+#include "meta/quota.h"
 #include "meta/session_volume.h"
 
 namespace claudefs::client {
@@ -23,9 +23,9 @@ Task<Result<std::optional<Buffer>>> ClusterSession::cancel_or_fetch(SavedRequest
   const bool has_empty_reply = request.kind == meta::ApplySteps::kKind ||
                                request.kind == meta::SetXattr::kKind ||
                                request.kind == meta::RemoveXattr::kKind;
-  const u16 kind = has_empty_reply ? meta::TakeAllowance::kKind : meta::NoteAccessed::kKind;
-  const Buffer body =
-      has_empty_reply ? wire::encode(meta::TakeAllowance()) : wire::encode(meta::NoteAccessed());
+  const u16 kind = has_empty_reply ? meta::ReserveQuota::kKind : meta::NoteAccessed::kKind;
+  const Buffer body = has_empty_reply ? wire::encode(meta::ReserveQuota{.release = true})
+                                      : wire::encode(meta::NoteAccessed());
   const cluster::RequestId id{request.session, request.sequence, 0};
   for (int verdicts = 0;;) {
     Result<cluster::ShardReply> reply =
