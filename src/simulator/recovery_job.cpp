@@ -76,6 +76,8 @@ RecoveryJob::Task<void> RecoveryJob::prepare() {
     *file = made.inode.id;
     co_await root.close(*file, made.handle);
   }
+  const SystemCall sync{CallVerb::sync};
+  co_await root.call(sync);
   for (u64 number = random_.between(1, 3); number != 0; --number)
     programs_.emplace_back(own(), other(), directories, fmt::format("p{}-", number),
                            sim::RandomStream(random_.next(), "program"));

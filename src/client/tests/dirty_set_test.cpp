@@ -60,6 +60,15 @@ void expect_runs(const DirtySet& set, const Oracle& oracle) {
   }
 }
 
+TEST(DirtySet, BytesOverCommittedAppendsAreNoAppends) {
+  DirtySet flushing, dirty;
+  flushing.write(0, Buffer::zeros(100), true);
+  flushing.erase(0, 60);
+  dirty.write(10, Buffer::zeros(10));
+  dirty.absorb_below(std::move(flushing));
+  EXPECT_EQ(dirty.appended_from(), 60u);
+}
+
 TEST(DirtySet, AgreesWithAnArrayOfBytes) {
   for (u64 seed = 1; seed <= 150; ++seed) {
     sim::RandomStream random(seed, "dirty");

@@ -137,6 +137,7 @@ BufferRecords::Loaded BufferRecords::load(RecordStore& store, meta::Time now, Re
   for (const auto& [inode, file] : loaded.files) {
     PendingBuffer& buffer = loaded.buffers[inode];
     buffer.dirty.set_appended_from(file.appended_from);
+    buffer.flushing.set_appended_from(file.request_appends_from);
     buffer.written_at = std::max(buffer.written_at, file.written_at);
     buffer.attribute_changes = file.attribute_changes;
     buffer.changed_at = file.changed_at;

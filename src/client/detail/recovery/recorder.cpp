@@ -200,11 +200,17 @@ void Recorder::record_file(InodeId inode) {
                   .basis = file->basis(),
                   .written_at = file->written_at,
                   .changed_at = file->changes.made_at,
-                  .appended_from = lower(file->dirty.appended_from(),
-                                         has_flushing ? file->flushing.appended_from() : std::nullopt),
+                  .appended_from = file->dirty.appended_from(),
                   .attribute_changes = file->changes.list,
                   .has_stale_pages = !file->stale_pages.empty(),
                   .is_removed = file->is_closed_and_unlinked()};
+  if (has_flushing) {
+    const BufferRequest& request = file->write_back.request;
+    const bool is_sent = request.sequence != 0 && !request.committed.empty();
+    const u64 sent_end = is_sent ? request.committed.back().offset + request.committed.back().length : 0;
+    saved.appended_from = lower(saved.appended_from, file->flushing.first_appended(sent_end));
+    saved.request_appends_from = file->flushing.first_appended();
+  }
   if (file->handles == 0) saved.name = saved_name_of(*file);
   buffers_->update(*file, has_flushing, store_->put(RecordKind::file, wire::encode(saved)));
 }

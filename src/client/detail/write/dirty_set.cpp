@@ -86,8 +86,17 @@ void DirtySet::clear() {
   appended_from_.reset();
 }
 
+std::optional<u64> DirtySet::first_appended(u64 offset) const {
+  if (!appended_from_) return std::nullopt;
+  offset = std::max(offset, *appended_from_);
+  const auto next = pieces_.upper_bound(offset);
+  if (next != pieces_.begin() && std::prev(next)->first + std::prev(next)->second.used > offset)
+    return offset;
+  return next == pieces_.end() ? std::nullopt : std::optional(next->first);
+}
+
 void DirtySet::absorb_below(DirtySet older) {
-  const std::optional<u64> appended_from = lower(appended_from_, older.appended_from_);
+  const std::optional<u64> appended_from = lower(appended_from_, older.first_appended());
   const u64 stream_end = last_write_end_ != 0 ? last_write_end_ : older.last_write_end_;
   DirtySet newer = std::move(*this);
   *this = std::move(older);

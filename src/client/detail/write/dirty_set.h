@@ -46,6 +46,8 @@ class DirtySet {
   u64 last_write_end() const { return last_write_end_; }
   // Appended bytes begin here. Only the shard knows where they really go.
   std::optional<u64> appended_from() const { return appended_from_; }
+  // The first appended byte at or after `offset` that is still here. Those before it may be committed.
+  std::optional<u64> first_appended(u64 offset = 0) const;
   void set_appended_from(std::optional<u64> offset) { appended_from_ = offset; }
   // Slices of the pieces in the range, ascending.
   std::vector<Piece> in(u64 offset, u64 length) const;
