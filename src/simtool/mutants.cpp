@@ -29,6 +29,12 @@ struct UnitTest {
 };
 constexpr UnitTest kUnitTests[] = {
     {"replay_", "test_simulator", "OutageJobs.the_oracle_notices_seeded_bugs"},
+    {"recovery_forgets_snapshot", "test_simulator", "Names/KilledMount.*", true},
+    {"recovery_hides_error", "test_simulator", "Names/KilledMount.*", true},
+    {"recovery_keeps_quota", "test_simulator", "Names/KilledMount.*", true},
+    {"recovery_trusts_damaged_records", "test_simulator", "Names/KilledMount.*", true},
+    {"recovery_", "test_simulator", "RecoveryJobs.*", true},
+    {"fuse_serves_crashing_request", "test_access_fuse", "FuseRecoveryTest.*", true},
     {"range_leases_", "test_simulator", "SharedFiles.*", true},
     {"bulk_recall_", "test_client", "BulkRecallTest.*", true},
     {"sharing_", "test_client", "SharedLeasesTest.*:SplitSharedLeasesTest.*", true},

@@ -57,7 +57,7 @@ void State::start_replay(SessionId expired) {
   files.take_buffers(expired, left.pending);
   for (const auto& [number, handle] : files.handles()) {
     if (!handle.lock_owners.empty()) left.locked.push_back(handle.file->id());
-    if (handle.file->unlinked) left.unlinked.push_back(handle.file->id());
+    if (handle.file->unlinked || !handle.file->removal.expired()) left.unlinked.push_back(handle.file->id());
     if (handle.flags.write && kernel.files().may_have_pages(handle.file->id()))
       left.mapped.push_back(handle.file->id());
   }
@@ -66,7 +66,8 @@ void State::start_replay(SessionId expired) {
     if (recovery.is_under_way() && file->handles != 0 && std::ranges::count(left.shards, inode.shard()) == 0)
       left.shards.push_back(inode.shard());
     if (file->name) left.names[inode] = names.last_link_of(inode).value_or(*file->name);
-    if (file->is_closed_and_unlinked()) left.removed.insert(inode);
+    if (file->is_closed_and_unlinked() || (file->handles == 0 && !file->removal.expired()))
+      left.removed.insert(inode);
   }
   files.pages().forget_all();
   drop_leases();

@@ -27,9 +27,10 @@ Task<Result<void>> FileSystem::rename(RenameRequest request) {
   const Promises::Change replaced = co_await change_what_is_named(this, &state_->promises, request.new_parent,
                                                                   request.new_name, request.caller);
   meta::Rename rename;
+  std::shared_ptr<void> removal;
   if (request.mode == meta::RenameMode::replace)
-    rename.replaced_held_open_by =
-        co_await state_->purge_guard.holder_of(&state_->names, request.new_parent, request.new_name);
+    rename.replaced_held_open_by = co_await state_->purge_guard.holder_of(&state_->names, request.new_parent,
+                                                                          request.new_name, &removal);
   rename.old_name = request.old_name;
   rename.new_name = request.new_name;
   rename.mode = request.mode;

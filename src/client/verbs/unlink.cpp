@@ -8,7 +8,8 @@ Task<Result<void>> FileSystem::unlink(InodeId parent, std::string name, Caller c
   const auto timer = co_await state_->gate.admit();
   const Promises::Change alone = co_await change_what_is_named(this, &state_->promises, parent, name, caller);
   meta::Unlink unlink;
-  unlink.held_open_by = co_await state_->purge_guard.holder_of(&state_->names, parent, name);
+  std::shared_ptr<void> removal;
+  unlink.held_open_by = co_await state_->purge_guard.holder_of(&state_->names, parent, name, &removal);
   unlink.parent = parent;
   unlink.name = name;
   unlink.if_inode = if_inode;

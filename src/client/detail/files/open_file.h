@@ -145,6 +145,9 @@ struct OpenFile {
     // (owner, handle) of POSIX locks. A close ends those of its owner, whichever handle took them.
     std::set<std::pair<u64, HandleId>> taken_through;
   } locks;
+
+  // Lives while the outcome of a removal of its name is unknown. A replay must allow for either.
+  std::weak_ptr<void> removal;
 };
 using FilePtr = std::shared_ptr<OpenFile>;
 

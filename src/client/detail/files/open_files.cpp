@@ -21,6 +21,7 @@ void OpenFile::learn(const Inode& inode) {
 
 FileBasis OpenFile::basis() const {
   FileBasis out = FileBasis::of(attributes);
+  out.linked &= removal.expired();
   if (range_lease.held) out.unwritten = {attributes.extent_generation, attributes.size, {}};
   return out;
 }

@@ -93,13 +93,19 @@ Task<void> PurgeGuard::tell_all_now_and_then() {
   while (!co_await common_.stopping.wait_until(common_.env.now() + common_.options.hold_interval)) tell_all();
 }
 
-Task<SessionId> PurgeGuard::holder_of(Names* names, InodeId parent, std::string name) {
+Task<SessionId> PurgeGuard::holder_of(Names* names, InodeId parent, std::string name,
+                                      std::shared_ptr<void>* removal) {
   if (files_.handles().empty()) co_return SessionId{};
   const InodeId inode = co_await names->last_known(parent, std::move(name));
   // close() returns before its release is done, and a file that is unlinked while open stays for 30 s.
   const runtime::Instant deadline = common_.env.now() + kCloseAwaitedFor;
   while (closing_.contains(inode))
     if (!co_await closed_.wait_until(deadline)) break;
+  if (const FilePtr file = files_.find(inode)) {
+    if (*removal = file->removal.lock(); *removal == nullptr)
+      file->removal = *removal = std::make_shared<bool>();
+    common_.recorder.file_changed(inode);
+  }
   if (!is_open(inode)) co_return SessionId{};
   report_later(after_unlink_, inode);
   co_return session_.id();

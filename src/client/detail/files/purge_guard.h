@@ -21,8 +21,9 @@ class PurgeGuard {
   void tell_all();
   void abandon_writers();  // the present ones are reported as readers
   Task<void> tell_all_now_and_then();
-  // For the unlink of a name: our session if the file behind it is open here, else 0.
-  Task<SessionId> holder_of(Names* names, InodeId parent, std::string name);
+  // For the unlink of a name: our session if the file behind it is open here, else 0. The caller keeps
+  // `removal` until it knows the outcome: OpenFile::removal.
+  Task<SessionId> holder_of(Names* names, InodeId parent, std::string name, std::shared_ptr<void>* removal);
   // Around the release of a handle.
   void begin_close(InodeId inode) { closing_.insert(inode); }
   void end_close(InodeId inode);

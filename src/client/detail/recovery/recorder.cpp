@@ -196,14 +196,15 @@ void Recorder::record_file(InodeId inode) {
   const bool has_flushing = !file->flushing.empty() && !file->write_back.is_one_write &&
                             !file->write_back.replayed &&
                             (state_->files.owns_flushing(*file) || state_->session.replays());
-  SavedFile saved{.inode = inode,
-                  .basis = file->basis(),
-                  .written_at = file->written_at,
-                  .changed_at = file->changes.made_at,
-                  .appended_from = file->dirty.appended_from(),
-                  .attribute_changes = file->changes.list,
-                  .has_stale_pages = !file->stale_pages.empty(),
-                  .is_removed = file->is_closed_and_unlinked()};
+  SavedFile saved{
+      .inode = inode,
+      .basis = file->basis(),
+      .written_at = file->written_at,
+      .changed_at = file->changes.made_at,
+      .appended_from = file->dirty.appended_from(),
+      .attribute_changes = file->changes.list,
+      .has_stale_pages = !file->stale_pages.empty(),
+      .is_removed = file->is_closed_and_unlinked() || (file->handles == 0 && !file->removal.expired())};
   if (has_flushing) {
     const BufferRequest& request = file->write_back.request;
     const bool is_sent = request.sequence != 0 && !request.committed.empty();
