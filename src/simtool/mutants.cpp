@@ -32,6 +32,8 @@ constexpr UnitTest kUnitTests[] = {
     {"recovery_forgets_snapshot", "test_simulator", "Names/KilledMount.*", true},
     {"recovery_hides_error", "test_simulator", "Names/KilledMount.*", true},
     {"recovery_keeps_quota", "test_simulator", "Names/KilledMount.*", true},
+    {"recovery_leaves_kernel_attributes", "test_simulator", "Names/KilledMount.*", true},
+    {"recovery_returns_leases_early", "test_simulator", "Names/KilledMount.*", true},
     {"recovery_trusts_damaged_records", "test_simulator", "Names/KilledMount.*", true},
     {"recovery_", "test_simulator", "RecoveryJobs.*", true},
     {"fuse_serves_crashing_request", "test_access_fuse", "FuseRecoveryTest.*", true},

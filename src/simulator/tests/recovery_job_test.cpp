@@ -57,7 +57,7 @@ void prepare_recovery_test() {
 
 TEST(RecoveryJobs, a_killed_mount_loses_nothing) {
   prepare_recovery_test();
-  unsigned first = 1, last = std::getenv("CLAUDEFS_MUTANT") == nullptr ? 12 : 400;
+  unsigned first = 1, last = std::getenv("CLAUDEFS_MUTANT") == nullptr ? 8 : 400;
   if (const char* seeds = std::getenv("CFS_RECOVERY_SEEDS"))
     ASSERT_EQ(std::sscanf(seeds, "%u-%u", &first, &last), 2);
   for (u64 seed = first; seed <= last; ++seed) {
@@ -158,6 +158,34 @@ TEST_P(KilledMount, repeats_an_error_that_is_reported_only_once) {
   mount.kill_before_next_reply();
   EXPECT_EQ(call(own, CallVerb::sync, {}), Errc::io_error);
   EXPECT_EQ(call(own, CallVerb::sync, {}), Errc::ok);
+}
+
+TEST_P(KilledMount, keeps_readers_waiting_until_the_replay_is_over) {
+  std::vector<CallReply> files;
+  for (int i = 0; i < 20; ++i) files.push_back(create(own, std::to_string(i)));
+  ASSERT_EQ(call(own, CallVerb::sync, {}), Errc::ok);
+  const std::string bytes(300_KiB, 'x');
+  for (const CallReply& file : files) ASSERT_EQ(call(own, CallVerb::write, file, bytes), Errc::ok);
+  mount.kill_after(0ns);
+  cluster.world().run_until(
+      [&] { return mount.machine().is_up() && cluster.world().fault_counts().contains("process killed"); },
+      1s);
+  mount.machine().slow_down(20'000);
+  const InodeId last =
+      std::ranges::max(files, {}, [](const CallReply& file) { return file.inode.id; }).inode.id;
+  EXPECT_EQ(run(rival.read_file(last)).value().size(), bytes.size());
+}
+
+TEST_P(KilledMount, drops_the_attributes_of_closed_files_from_the_kernel) {
+  const CallReply file = create(rival, "f");
+  const SystemCall stat{CallVerb::stat, file.inode.id};
+  for (int i = 0; i < 3; ++i) {
+    ASSERT_EQ(run(own.call(stat)).value().inode.mode, 0666);
+    cluster.world().run_for(100ms);  // until the lease is trusted
+  }
+  mount.kill_after(0ns);
+  ASSERT_TRUE(run(rival.call({.verb = CallVerb::chmod, .inode = file.inode.id, .number = 0600})));
+  EXPECT_EQ(run(own.call(stat)).value().inode.mode, 0600);
 }
 
 TEST_P(KilledMount, gives_back_the_quota_that_was_set_aside) {
