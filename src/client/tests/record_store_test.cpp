@@ -91,16 +91,16 @@ class RecordStoreTest : public ::testing::Test {
     for (const auto& [order, texts] : visible) out.push_back(texts);
     return out;
   }
-  // Leaves out the rest of each slab from its first empty page on.
+  // Leaves out the rest of each slab after a run of empty pages that is longer than any gap.
   const RecordMemory& copy() {
     constexpr std::size_t kPage = 4096, kFirstSlab = 64 << 10, kSlab = (1 << 20) + (64 << 10);
     static constexpr std::array<std::byte, kPage> kZeros{};
     if (copied.bytes.empty()) copied = record_memory_of(memory.bytes.size());
     std::memcpy(copied.bytes.data(), memory.bytes.data(), kFirstSlab);
     for (std::size_t slab = kFirstSlab; slab + kSlab <= memory.bytes.size(); slab += kSlab)
-      for (std::size_t at = slab; at < slab + kSlab; at += kPage) {
+      for (std::size_t at = slab, empty = 0; at < slab + kSlab && empty < 5; at += kPage) {
         std::memcpy(&copied.bytes[at], &memory.bytes[at], kPage);
-        if (std::memcmp(&memory.bytes[at], kZeros.data(), kPage) == 0) break;
+        empty = std::memcmp(&memory.bytes[at], kZeros.data(), kPage) == 0 ? empty + 1 : 0;
       }
     return copied;
   }
