@@ -4,6 +4,8 @@
 #include "client/detail/replay/pending.h"
 #include "client/handover.h"
 #include "client/record_store.h"
+#include "meta/allowance.h"
+#include "meta/snapshots.h"
 
 namespace claudefs::client {
 
@@ -47,13 +49,14 @@ struct SavedFile {
   InodeId inode{};
   FileBasis basis;
   meta::Time written_at, changed_at;
-  std::optional<u64> appended_from;
+  std::optional<u64> appended_from, request_appends_from;  // the first is without the request under way
   std::vector<meta::SetAttributes> attribute_changes;
   bool has_stale_pages = false, is_removed = false;
   std::optional<Handover::Name> name = {};
   static auto fields(auto& self) {
     return field_list(self.inode, self.basis, self.written_at, self.changed_at, self.appended_from,
-                      self.attribute_changes, self.has_stale_pages, self.is_removed, self.name);
+                      self.request_appends_from, self.attribute_changes, self.has_stale_pages,
+                      self.is_removed, self.name);
   }
 };
 
@@ -132,6 +135,19 @@ struct SavedSnapshotId {
   InodeId id{};
   SnapshotInode inode;
   static auto fields(auto& self) { return field_list(self.id, self.inode); }
+};
+
+struct SavedWindow {  // RecordKind::write_through
+  meta::SnapshotRef ref;
+  i64 until = 0;  // a runtime::Instant
+  static auto fields(auto& self) { return field_list(self.ref, self.until); }
+};
+
+// The shard may have set quota aside for them.
+struct SavedAllowance {
+  ShardId shard{};
+  meta::Payers payers;
+  static auto fields(auto& self) { return field_list(self.shard, self.payers); }
 };
 
 // The checksum has shown that this executable wrote it.

@@ -1,6 +1,6 @@
 // The session's part in crash recovery.
 #include "client/detail/session/session.h"
-#include "meta/allowance.h"
+#include "meta/quota.h"
 #include "meta/session_volume.h"
 
 namespace claudefs::client {
@@ -8,11 +8,13 @@ namespace claudefs::client {
 // The key is not among the records. A session that attaches nowhere leaves nothing behind.
 Task<Result<void>> ClusterSession::recover(SessionId session, u32 level, u64 last_request) {
   co_await find_volume();
-  if (meta::volume_of(session) != volume_.id)
+  if (session != SessionId{} && meta::volume_of(session) != volume_.id)
     co_return fail(Errc::stale, fmt::format("the volume '{}' was deleted", volume_.name));
   const meta::OpenSessionReply other = co_await router_.call(ShardId{0}, open_request());
+  if (session == SessionId{}) session = other.session;
   level_ = level;
-  co_return co_await resume({.session = session, .last_request = last_request, .key = other.domain_key}).result();
+  co_return co_await resume({.session = session, .last_request = last_request, .key = other.domain_key})
+      .result();
 }
 
 // A shard answers all requests of one number alike. So a request without an effect either gets the reply of
@@ -21,9 +23,9 @@ Task<Result<std::optional<Buffer>>> ClusterSession::cancel_or_fetch(SavedRequest
   const bool has_empty_reply = request.kind == meta::ApplySteps::kKind ||
                                request.kind == meta::SetXattr::kKind ||
                                request.kind == meta::RemoveXattr::kKind;
-  const u16 kind = has_empty_reply ? meta::TakeAllowance::kKind : meta::NoteAccessed::kKind;
-  const Buffer body =
-      has_empty_reply ? wire::encode(meta::TakeAllowance()) : wire::encode(meta::NoteAccessed());
+  const u16 kind = has_empty_reply ? meta::ReserveQuota::kKind : meta::NoteAccessed::kKind;
+  const Buffer body = has_empty_reply ? wire::encode(meta::ReserveQuota{.release = true})
+                                      : wire::encode(meta::NoteAccessed());
   const cluster::RequestId id{request.session, request.sequence, 0};
   for (int verdicts = 0;;) {
     Result<cluster::ShardReply> reply =
