@@ -418,6 +418,7 @@
 {"recall_not_awaited", "meta: a change does not wait for the leases that it recalls"},
 {"recall_waits_for_writer", "client: a recall waits for pages that a write locks which waits for other clients itself"},
 {"reclaims_for_ever", "meta: who tells of leases for a term that has passed is sent to look for its leader"},
+{"recovery_batches_range_writes", "client: a successor waits for the recall of its own range lease"},
 {"recovery_erases_newer_bytes", "client: a commit takes bytes that were written over it out of the records"},
 {"recovery_forgets_request", "client: a request under way at a crash counts as never sent"},
 {"recovery_forgets_snapshot", "client: a successor buffers writes while a snapshot is taken"},

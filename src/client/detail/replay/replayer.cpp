@@ -109,6 +109,7 @@ bool Replayer::has_leases() const { return run_->is_inherited && run_->expired.s
 // A range lease covers only plain commits: for a batch, the leader would recall it and wait for this replay.
 // The first release knows no batches.
 bool Replayer::goes_alone(const PendingChange& change) const {
+  if (CFS_MUTANT(recovery_batches_range_writes)) return false;
   return has_leases() && (session_.level() < 2 || run_->log.writes_records(change));
 }
 
