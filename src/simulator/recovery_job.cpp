@@ -152,7 +152,8 @@ RecoveryJob::Task<void> RecoveryJob::fill_table(MountUser user) {
 // For longer than the session lives, with kills during the outage and the replay after it.
 void RecoveryJob::cut_off() {
   sim::World& world = cluster_.world();
-  const runtime::Duration begin = random_.between_times(0ms, 300ms), time = random_.between_times(9s, 25s);
+  const runtime::Duration begin = random_.between_times(0ms, 300ms);
+  const runtime::Duration time = random_.between_times(9s, 25s);
   const bool one_way = one_in(3), from_all = !one_in(4);
   for (const auto& server : cluster_.servers()) {
     if (!from_all && one_in(2)) continue;
