@@ -188,6 +188,20 @@ TEST_P(KilledMount, drops_the_attributes_of_closed_files_from_the_kernel) {
   EXPECT_EQ(run(own.call(stat)).value().inode.mode, 0600);
 }
 
+TEST_P(KilledMount, shows_no_earlier_time_of_a_shared_directory) {
+  const InodeId directory = run(own.call({CallVerb::make_directory, meta::kRootInode, "d"})).value().inode.id;
+  for (int i = 0; i < 60; ++i) {
+    const MountUser& user = i % 2 == 0 ? rival : own;
+    const CallReply file = run(user.call({CallVerb::create, directory, std::to_string(i)})).value();
+    ASSERT_TRUE(run(user.close(file.inode.id, file.handle)));
+  }
+  cluster.world().run_for(100ms);
+  const meta::Time shown = run(own.call({CallVerb::stat, directory})).value().inode.modified;
+  kill();
+  EXPECT_GE(run(own.call({CallVerb::stat, directory})).value().inode.modified, shown);
+  EXPECT_GE(run(rival.call({CallVerb::stat, directory})).value().inode.modified, shown);
+}
+
 TEST_P(KilledMount, gives_back_the_quota_that_was_set_aside) {
   meta::SetQuota limit{{meta::QuotaKind::user, meta::kDefaultVolume, kUid}, {.hard = {1_MiB, 0}}};
   ask(meta::home_of(limit.subject, 2), limit);

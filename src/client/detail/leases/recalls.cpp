@@ -90,7 +90,9 @@ Task<void> Recalls::obey(meta::Recall recall) {
   }
   for (;;) {
     if (leases_.granted(recall.inode) <= left) {
-      if (left == LeaseMode::none) co_await kernel_.forget_inherited(recall.inode);
+      if (left != LeaseMode::none) co_return;
+      co_await kernel_.forget_inherited(recall.inode);
+      if (inherited_.exist) co_await purge_guard_.tell(recall.inode);  // recovery may not have got that far
       co_return;
     }
     if (!leases_.is_leaving(recall.inode)) break;

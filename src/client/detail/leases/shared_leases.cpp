@@ -220,7 +220,10 @@ std::optional<Inode> SharedLeases::estimate(InodeId directory) {
   if (CFS_MUTANT(sharing_shows_old_time)) return out;
   meta::Time& shown = history(directory).shown;
   shown = std::max(session_.stamp(), just_after(std::max(shown, out.changed)));
-  find(found->place)->shown = out.modified = out.changed = shown;
+  Lease& lease = *find(found->place);
+  if (common_.recorder && !lease.shown_record)
+    lease.shown_record = common_.recorder.store().put(RecordKind::shown_time, lease.place.value);
+  lease.shown = out.modified = out.changed = shown;
   return out;
 }
 

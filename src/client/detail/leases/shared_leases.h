@@ -35,7 +35,8 @@ class SharedLeases {
     Inode inode;
     meta::AccessLists lists;
     std::optional<meta::Time> shown;  // the latest mtime, until it is being committed
-    std::map<u64, Name> names;        // by cookie
+    Record shown_record{};
+    std::map<u64, Name> names;  // by cookie
     u64 swept_durable = 0;
     runtime::Instant swept_at{};
   };

@@ -33,6 +33,13 @@ Task<void> release_dead_reserve(State* state, RecordStore::Found reserve) {
   (void)co_await state->session.command(op.inode.shard(), op).result();
 }
 
+// The dead process estimated the time of a shared directory, which must not go back.
+Task<void> commit_shown_time(State* state, RecordStore::Found shown) {
+  const meta::CommitShownTime op{InodeId{shown.number()}, state->session.stamp()};
+  const ShardId shard = InodeId{shown.number()}.shard();
+  (void)co_await state->session.send_to_servers(shard, op.kKind, {}, wire::encode(op)).result();
+}
+
 }  // namespace
 
 Task<void> Recovery::run(std::vector<InodeId> kernel_has) {
@@ -120,6 +127,8 @@ Task<void> Recovery::refresh_open_files() {
   for (const auto& [inode, file] : state_.files.all()) requests.push_back(refresh_open_file(&state_, file));
   for (RecordStore::Found& reserve : state_.recorder.store().take(RecordKind::quota_reserve))
     requests.push_back(release_dead_reserve(&state_, std::move(reserve)));
+  for (RecordStore::Found& shown : state_.recorder.store().take(RecordKind::shown_time))
+    requests.push_back(commit_shown_time(&state_, std::move(shown)));
   co_await runtime::join_all(state_.env.executor(), std::move(requests));
 }
 
