@@ -9,7 +9,7 @@ import sys
 import time
 
 from bad_cluster import UGLY, one_line
-from lib import IS_ROOT, Failure, Skip, call, check, claudefs, kill_group, living, must, tail, wait_for
+from lib import IS_ROOT, Failure, Skip, call, check, claudefs, kill_group, kill_mount, living, must, tail, wait_for
 
 
 def flags(v):
@@ -128,7 +128,7 @@ def no_fuse(v):
 def dead_daemon(v):
     """A killed daemon leaves a mount that one command cleans."""
     where = v.pg.mount_again("dead")
-    os.kill(living(os.path.join(v.pg.directory, "dead.pid")), signal.SIGKILL)
+    kill_mount(living(os.path.join(v.pg.directory, "dead.pid")))
     wait_for(lambda: call(["ls", where], 10).code != 0, 20, "a mount without its daemon fails at once")
     one_line(v.claudefs("mount", v.pg.address(1), where, "--cluster", v.pg.cluster_file), "dead", "umount")
     must([claudefs(), "umount", where], 20, env=v.env)

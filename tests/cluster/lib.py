@@ -414,8 +414,9 @@ class Playground:
     def kill_everything(self):
         """kill -9 of the client and all servers, as close together as a loop can."""
         pids = [p for p in [self.client_pid()] + [self.node_pid(n) for n in range(1, self.nodes + 1)] if p]
-        for pid in pids:
-            os.kill(pid, signal.SIGKILL)
+        with without_recovery(self.client_pid()):
+            for pid in pids:
+                os.kill(pid, signal.SIGKILL)
         for pid in pids:
             wait_for(lambda: not os.path.exists("/proc/%d" % pid) or state_of(pid) == "Z", 20, "end of process %d" % pid, 0.02)
         return len(pids)
@@ -529,6 +530,55 @@ def living(pid_file):
     return pid if state_of(pid) not in ("Z", "X", "gone") else None
 
 
+def children_of(pid):
+    found = []
+    for path in glob.glob(f"/proc/{pid}/task/*/children"):
+        with contextlib.suppress(OSError), open(path) as file:
+            found += map(int, file.read().split())
+    return found
+
+
+def watchdogs_of(pid):
+    found = []
+    for child in children_of(pid):
+        with contextlib.suppress(OSError), open(f"/proc/{child}/cmdline", "rb") as file:
+            if b"fuse-watchdog" in file.read():
+                found.append(child)
+    return found
+
+
+def stop_process(pid):
+    """Returns when none of its threads runs. Those that wait in the kernel stop before they would return."""
+    os.kill(pid, signal.SIGSTOP)
+    end = time.monotonic() + 5
+    while time.monotonic() < end:
+        if all(state_of(int(os.path.basename(task))) not in ("R", "S") for task in glob.glob(f"/proc/{pid}/task/*")):
+            return
+        time.sleep(0.001)
+
+
+@contextlib.contextmanager
+def without_recovery(pid):
+    """Stops this mount process, kills its watchdog, and aborts its connection at the end. The body kills the process."""
+    with contextlib.ExitStack() as at_end:
+        if pid and children_of(pid):
+            stop_process(pid)  # or it would start another watchdog
+        for watchdog in watchdogs_of(pid):
+            for path in glob.glob(f"/proc/{watchdog}/fd/*"):
+                with contextlib.suppress(OSError):
+                    if os.readlink(path).endswith("/abort"):
+                        at_end.enter_context(open(path, "wb")).write(b"1")  # buffered until it is closed
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(watchdog, signal.SIGKILL)
+        yield
+
+
+def kill_mount(pid):
+    """As a crash of its machine would: no successor starts, and programs get ENOTCONN. Any other process is just killed."""
+    with without_recovery(pid):
+        os.kill(pid, signal.SIGKILL)
+
+
 # --- clearing up ------------------------------------------------------------------------------------------------------
 
 def mounts_below(work):
@@ -568,7 +618,7 @@ def clear_up(work):
     for _ in range(3):
         for pid in processes_of(work):  # the end of a mount's daemon also frees who waits for it
             try:
-                os.kill(pid, signal.SIGKILL)
+                kill_mount(pid)
             except ProcessLookupError:
                 pass
         for mount in mounts_below(work):

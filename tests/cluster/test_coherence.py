@@ -14,7 +14,7 @@ import sys
 import time
 
 from bad_cluster import one_line
-from lib import Playground, call, check, claudefs, clean_environment, mount_metrics, must, wait_for
+from lib import Playground, call, check, claudefs, clean_environment, kill_mount, mount_metrics, must, wait_for
 
 SCENARIO = {"area": "client", "limit": 600,
             "gate": ["swap", "names", "mapped", "shared_writers", "times", "locks", "many_processes"]}
@@ -532,7 +532,7 @@ def stands_still(mounts, pids, third, third_pid):
                                "sys.stdin.readline()\nprint(os.pread(fd,4,0).decode())", paths[1]], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     check(reader.stdout.readline() == b"ready\n", "the reader does not start")
     os.pwrite(fd, b"late", 0)
-    os.kill(third_pid, signal.SIGKILL)
+    kill_mount(third_pid)
     os.kill(pids[1], signal.SIGSTOP)
     try:
         began = time.monotonic()

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from csi_driver import MIB, PASSWORD, Driver, Refused, capability, make_account, mount_count, need_driver, refused
 from gateway import Gateway, light_load
-from lib import Failure, Playground, call, check, claudefs, must, noise, note, wait_for
+from lib import Failure, Playground, call, check, claudefs, kill_mount, must, noise, note, wait_for
 
 SCENARIO = {"area": "kubernetes", "limit": 500, "gate": True}
 DATA = noise("csi", MIB)
@@ -377,7 +377,7 @@ def killed_mount(lab, claim):
         must(["mount", "--bind", "--make-slave", source, target])
     for _ in range(2):
         killed = lab.node.mount_pid(claim.id)
-        os.kill(killed, signal.SIGKILL)
+        kill_mount(killed)
         wait_for(lambda killed=killed: lab.node.mount_pid(claim.id) not in (killed, None), 120, "a new mount")
         wait_for(lambda: all(call(["cmp", claim.staging / "kept", each / "kept"]).code == 0
                              for each in (container, reader)), 120, "the pods' paths", 0.5)
@@ -388,7 +388,7 @@ def killed_mount(lab, claim):
     for target in (container, container, sub_path):
         must(["umount", "--no-canonicalize", "--internal-only", "--lazy", target])
     lab.node.kill()
-    os.kill(lab.node.mount_pid(claim.id), signal.SIGKILL)
+    kill_mount(lab.node.mount_pid(claim.id))
     lab.node.start()
     check(Path(claim.publish("late"), "kept").read_bytes() == DATA, "a new pod gets a dead mount")
     for pod in ("pod", "reader", "late"):
@@ -396,7 +396,7 @@ def killed_mount(lab, claim):
     with refused("DATA_LOSS", "may be lost"):
         claim.unstage()
     claim.unstage()
-    os.kill(lab.node.mount_pid(claim.stage().id), signal.SIGKILL)  # without pods, it is not restarted
+    kill_mount(lab.node.mount_pid(claim.stage().id))  # without pods, it is not restarted
     with refused("DATA_LOSS", "may be lost"):
         claim.unstage()
 
@@ -513,7 +513,7 @@ def own_cgroup(work):
         for group in [each for each in top.iterdir() if each.is_dir()] + [top]:
             for pid in (group / "cgroup.procs").read_text().split():
                 with contextlib.suppress(ProcessLookupError):
-                    os.kill(int(pid), signal.SIGKILL)
+                    kill_mount(int(pid))
             wait_for(lambda group=group: call(["rmdir", group]).code == 0, 60, f"the removal of {group}")
 
 

@@ -2,7 +2,6 @@
 import os
 import random
 import re
-import signal
 import subprocess
 import sys
 import tarfile
@@ -10,7 +9,7 @@ import tempfile
 import threading
 import time
 
-from lib import IS_ROOT, Playground, Skip, call, check, living, tail, wait_for
+from lib import IS_ROOT, Playground, Skip, call, check, kill_mount, living, tail, wait_for
 from test_quota import ALICE, quota
 
 SCENARIO = {"area": "client", "limit": 900, "gate": False}
@@ -92,7 +91,7 @@ def client_killed(pg, other):
     for line in writer.stdout:
         said[line.split()[0]] = int(line.split()[1])
         if said.get("done") == 900 and line.startswith("done"):
-            os.kill(living(os.path.join(pg.directory, "dies.pid")), signal.SIGKILL)
+            kill_mount(living(os.path.join(pg.directory, "dies.pid")))
     writer.wait(30)
     call(["umount", "-l", mount] if IS_ROOT else ["fusermount3", "-uz", mount], 30)
     count = len([name for name in os.listdir(there) if name != "new"])
@@ -166,7 +165,7 @@ def several_shards(pg, waiting, other):
     pg.wait_whole()
     subprocess.run(["sync", mount], check=True)
     write(range(400, 1000))
-    os.kill(living(os.path.join(pg.directory, "spreads.pid")), signal.SIGKILL)
+    kill_mount(living(os.path.join(pg.directory, "spreads.pid")))
     call(["umount", "-l", mount] if IS_ROOT else ["fusermount3", "-uz", mount], 30)
     found = sorted((int(name), directory) for directory in names for name in os.listdir(os.path.join(other, directory)))
     wanted = [(number, names[1 if number < 400 and number % 4 == 0 else number % 4]) for number in range(max(400, len(found)))]

@@ -7,13 +7,12 @@ import json
 import os
 import re
 import shutil
-import signal
 from pathlib import Path
 
 import sandbox
 from csi_driver import PROGRAM, need_driver
 from kubernetes_node import PROGRAMS, add_image, apply, kubectl, load_image, start_containerd, start_kubernetes
-from lib import ROOT, Playground, Skip, call, check, claudefs, living, must, note, wait_for
+from lib import ROOT, Playground, Skip, call, check, claudefs, kill_mount, living, must, note, wait_for
 
 SCENARIO = {"area": "kubernetes", "limit": 1500, "gate": False}
 DEPLOY = Path(ROOT, "deploy/kubernetes")
@@ -124,7 +123,7 @@ def write_through_faults(pg):
         written = lines(writer)
         check(written == [str(1 + n) for n in range(len(written))], f"{writer} has lost a write")
     check(not list(view.glob("failed-*")), "a write has failed")
-    os.kill(living(pid_file), signal.SIGKILL)
+    kill_mount(living(pid_file))
     wait_for(lambda: len(list(view.glob("failed-*"))) == 2, 180, "the repair of the mount", 2)
     both_write("kill -9 of the mount")
     pg.umount(view)

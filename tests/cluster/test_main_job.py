@@ -18,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import trees
-from lib import IS_ROOT, Skip, call, check, claudefs, must, noise, note, processes_of, tail, wait_for
+from lib import IS_ROOT, Skip, call, check, claudefs, kill_mount, must, noise, note, processes_of, tail, wait_for
 from stores import MinioStore
 from test_address import Machine
 from test_without_io_uring import refuse_io_uring
@@ -115,7 +115,7 @@ class Cluster:
     def destroy(self):
         """Kills the nodes and the mount. Deletes all disks, configuration and keys."""
         for pid in processes_of(str(self.directory)):
-            os.kill(pid, signal.SIGKILL)
+            kill_mount(pid)
         wait_for(lambda: not processes_of(str(self.directory)), 30, "the end of all nodes")
         call(["umount", "-l", self.mount_point])
         shutil.rmtree(self.directory)

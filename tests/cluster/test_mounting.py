@@ -1,7 +1,6 @@
 """Mounting as mount(8), fstab, scripts and impatient people do it; and what signals and a lost majority do to those who wait."""
 import ctypes
 import fcntl
-import glob
 import os
 import signal
 import ssl
@@ -10,8 +9,8 @@ import subprocess
 import time
 
 from bad_cluster import one_line
-from lib import (IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, free_ports, living, must, read_page, state_of, tail,
-                 wait_for)
+from lib import (IS_ROOT, Playground, Skip, call, check, children_of, claudefs, clean_environment, free_ports, living,
+                 must, read_page, state_of, tail, wait_for)
 
 SCENARIO = {"area": "client", "limit": 120, "gate": ["again_at_once", "fstab", "ordinary_user", "busy", "metrics", "queues"]}
 
@@ -252,7 +251,7 @@ class Mounting:
         """The daemon is dead, but the kernel still takes the connection for alive: `umount --force` frees who waits."""
         if not IS_ROOT:
             raise Skip("needs root, for a descriptor of another process")
-        where = self.pg.mount_again("hanging")
+        where = self.pg.mount_again("hanging", options="recovery=off")
         pid = self.pid_of("hanging")
         for watchdog in children_of(pid):
             os.kill(watchdog, signal.SIGKILL)
@@ -348,7 +347,3 @@ def runs(program):
         return subprocess.run([program], timeout=10).returncode == 0
     except PermissionError:
         return False
-
-
-def children_of(pid):
-    return [int(word) for path in glob.glob("/proc/%d/task/*/children" % pid) for word in open(path).read().split()]

@@ -11,7 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from lib import IS_ROOT, Playground, Skip, call, check, claudefs, living, mount_metrics, must, noise, wait_for
+from lib import (IS_ROOT, Playground, Skip, call, check, claudefs, kill_mount, living, mount_metrics, must, noise,
+                 wait_for)
 
 SCENARIO = {"area": "client", "limit": 240, "gate": ["eligible", "writers"]}
 
@@ -289,7 +290,7 @@ def crash(pg: Playground) -> None:
         wait_for(lambda: cut.exists() and cut.stat().st_blocks > 1024, 30, "writes", 0.05)
         large.open("rb").close()
         wait_for(lambda: any(mount.cache.glob("*.partial")), 20, "a copy in progress", 0.005)
-        os.kill(mount.pid(), signal.SIGKILL)
+        kill_mount(mount.pid())
         check(writer.wait(60) != 0, "the kill missed the writer")
     wait_for(lambda: not living(f"{pg.directory}/crash.pid"), 20, "the end of the mount")
     check(str(mount.path) not in feature(pg)["why"], "status shows a dead mount")

@@ -8,8 +8,8 @@ from pathlib import Path
 from threading import Event
 from typing import Any
 
-from lib import (Failure, Playground, call, check, claudefs, clean_environment, metrics, mount_metrics, must, noise,
-                 wait_for)
+from lib import (Failure, Playground, call, check, claudefs, clean_environment, kill_mount, metrics, mount_metrics,
+                 must, noise, wait_for)
 from s3_gateways import S3Gateway
 
 SCENARIO = {"area": "client", "limit": 500, "gate": True}
@@ -84,7 +84,10 @@ def stop_during_read(pg: Playground, mount: str, size: int, then: signal.Signals
             wait_for(caught, 120, "a stop during a transfer")
         finally:
             done.set()
-            os.kill(pid, then)
+            if then == signal.SIGKILL:
+                kill_mount(pid)
+            else:
+                os.kill(pid, then)
         if then == signal.SIGCONT:
             job.result()
             check(read(), "a mount reads other bytes after its stop")

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 from bad_cluster import one_line
-from lib import IS_ROOT, Failure, Playground, Skip, call, check, claudefs, living, must, noise, wait_for
+from lib import IS_ROOT, Failure, Playground, Skip, call, check, claudefs, kill_mount, living, must, noise, wait_for
 
 SCENARIO = {"area": "client", "limit": 400, "gate": ["killed_afterwards", "helper", "bind_mount", "timeout_zero"]}
 CLONE_NEWNS = 0x20000
@@ -52,7 +52,7 @@ class Job:
     def kill(self):
         if pid := self.pid():
             with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
+                kill_mount(pid)
 
     def verify(self):
         for name, content in self.files.items():
