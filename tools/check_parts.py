@@ -16,7 +16,7 @@ RELEASES = {"CLAUDEFS_OLDER": "bd36922", "CLAUDEFS_PREVIOUS": "5d779f28", "CLAUD
 LINT_BASELINE = "5d779f28"  # files that are older get no clang-tidy in the gate
 # What each area's scenarios need besides the executable.
 CLUSTER_AREAS: dict[str, list[str]] = {
-    "client": [], "nodes": [], "disks": [], "space": [], "nfs": ["lab"], "store": [], "admin": ["browser", "lab"],
+    "client": ["lab"], "nodes": [], "disks": [], "space": [], "nfs": ["lab"], "store": [], "admin": ["browser", "lab"],
     "smb": ["lab", "samba"], "sites": [], "soak": [], "kubernetes": ["kubernetes-setup"], "slurm": ["slurm-setup"],
 }
 
@@ -102,7 +102,10 @@ GATE = [
 ]
 
 FULL = [
-    Part("lab", "install QEMU and build the guest image", ['"$CLAUDEFS_LAB" setup'], needs=["setup"]),
+    Part("lab", "install QEMU and build the guest images", [
+        '"$CLAUDEFS_LAB" setup',
+        'LAB_KERNEL=6.1 "$CLAUDEFS_LAB" setup || [ $? = 3 ]',  # only Debian 12 has it
+    ], needs=["setup"]),
     Part("browser", "install Chromium", ["tools/setup browser"], needs=["setup"]),
     Part("kubernetes-setup", "install Kubernetes, and package the CSI driver", [
         "tools/setup csi kubernetes",

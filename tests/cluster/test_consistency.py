@@ -75,7 +75,8 @@ def content_or_nothing(*path):
 
 
 class Run:
-    def __init__(self, pg, mounts, name, seconds):
+    def __init__(self, pg, mounts, name, seconds, with_library=True):
+        self.with_library = with_library
         self.pg, self.mounts, self.name, self.seconds = pg, mounts, name, seconds
         self.seed = int(os.environ.get("CONSISTENCY_SEED") or random.randrange(10**9))
         self.random = random.Random(self.seed)
@@ -110,7 +111,9 @@ class Run:
 
     def run(self, *beside, worker="kernel", expected=("read", "write", "append", "lock")):
         clients = [(worker, f"mount{n}", f"{mount}/{self.name}") for n, mount in enumerate(self.mounts)]
-        clients = clients * PROCESSES_PER_MOUNT + [("library", "library", self.name)] * (worker == "kernel")
+        clients *= PROCESSES_PER_MOUNT
+        if worker == "kernel" and self.with_library:
+            clients.append(("library", "library", self.name))
         workers = [self.start_worker(n, *client) for n, client in enumerate(clients)]
         failures = []
         threading.excepthook = lambda thrown: failures.append(repr(thrown.exc_value))

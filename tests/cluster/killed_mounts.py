@@ -1,0 +1,105 @@
+"""Mounts whose processes are killed one at a time, for `survival` and bench/restart."""
+import collections
+import os
+import random
+import re
+import signal
+import time
+from pathlib import Path
+
+from lib import Playground, check, children_of, living, processes_of, state_of, wait_for, watchdogs_of
+
+PATIENCE = 90  # seconds
+CAN_RESEND = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) >= (6, 9)
+
+
+def has_ended(pid: int) -> bool:
+    return state_of(pid) in ("Z", "X", "gone")
+
+
+class Mount:
+    def __init__(self, pg: Playground, name: str, options: str = "uring=off") -> None:
+        self.pg = pg
+        self.path = Path(pg.mount_again(name, options=options))
+        self.log, self.pid_file = (Path(pg.directory, f"{name}.{end}") for end in ("log", "pid"))
+
+    def pid(self) -> int:
+        return int(wait_for(lambda: living(self.pid_file), PATIENCE, "a living process in the pid file", 0.002))
+
+    def watchdog(self, other_than: int = 0) -> int:
+        def find() -> list[int]:
+            return [each for each in watchdogs_of(self.pid()) if each != other_than]
+
+        return int(wait_for(find, PATIENCE, "a watchdog", 0.002)[0])
+
+    def kill(self, number: int = signal.SIGKILL) -> int:
+        """Returns the successor, which may still be recovering."""
+        self.watchdog()
+        old = self.pid()
+        os.kill(old, number)
+        return self.successor_of(old)
+
+    def successor_of(self, old: int) -> int:
+        return int(wait_for(lambda: (new := living(self.pid_file)) != old and new, PATIENCE, "a successor", 0.002))
+
+    def ask(self) -> None:
+        """Returns when the mount has answered a request. The kernel does not cache this one."""
+        os.statvfs(self.path)
+
+    def restart(self, number: int = signal.SIGKILL) -> None:
+        self.kill(number)
+        self.ask()
+
+    def kill_watchdog(self) -> None:
+        old = self.watchdog()
+        os.kill(old, signal.SIGKILL)
+        self.watchdog(other_than=old)
+
+    def restart_twice(self, delay: float) -> None:
+        """Kills the successor too, `delay` seconds after it has appeared."""
+        watchdog, old = self.watchdog(), self.pid()
+        os.kill(old, signal.SIGKILL)
+
+        def starting() -> list[int]:
+            return [each for each in (*children_of(watchdog), living(self.pid_file)) if each not in (None, old)]
+
+        new = wait_for(starting, PATIENCE, "the start of a successor", 0.001)[0]
+        time.sleep(delay)
+        os.kill(new, signal.SIGKILL)
+        wait_for(lambda: living(self.pid_file) not in (None, old, new), PATIENCE, "the second successor", 0.002)
+        self.ask()
+
+    def await_end(self, *processes: int) -> None:
+        wait_for(lambda: all(map(has_ended, processes)) and not processes_of(str(self.path)), PATIENCE,
+                 "the end of the mount's processes", 0.02)
+
+    def unmount(self) -> None:
+        processes = [self.pid(), *children_of(self.pid())]
+        self.pg.umount(str(self.path))
+        self.await_end(*processes)
+        check(not self.path.is_mount(), "umount leaves the mount")
+
+
+class Killer:
+    """Each call waits a random time, and makes the next kind of kill. Fault signals are far apart, because a request
+    that is in flight during several of them gets an error."""
+
+    KINDS = ("kill", "twice", "watchdog", "kill", "SIGSEGV", *["kill"] * 6, "twice", *["kill"] * 6, "SIGABRT", "kill")
+
+    def __init__(self, mounts: list[Mount], seed: int) -> None:
+        self.mounts, self.random = mounts, random.Random(seed)
+        self.counts: collections.Counter[str] = collections.Counter()
+
+    def __call__(self) -> None:
+        time.sleep(self.random.uniform(0.02, 0.8))
+        mount, kind = self.random.choice(self.mounts), self.KINDS[self.counts.total() % len(self.KINDS)]
+        if kind == "watchdog":
+            mount.kill_watchdog()
+        elif kind == "twice":
+            mount.restart_twice(self.random.uniform(0, 0.3) * self.random.random())
+        else:
+            mount.restart(getattr(signal, kind, signal.SIGKILL))
+        self.counts[kind] += 1
+
+    def __str__(self) -> str:
+        return f"{self.counts.total()} kills ({', '.join(f'{kind}: {n}' for kind, n in self.counts.items())})"
