@@ -89,8 +89,13 @@ class Killer:
     def __init__(self, mounts: list[Mount], seed: int) -> None:
         self.mounts, self.random = mounts, random.Random(seed)
         self.counts: collections.Counter[str] = collections.Counter()
+        self.last_rest = time.monotonic()
 
     def __call__(self) -> None:
+        # A successor returns no directory's lease in its first second, and a session that never does is fenced.
+        if time.monotonic() - self.last_rest > 6:
+            time.sleep(2)
+            self.last_rest = time.monotonic()
         time.sleep(self.random.uniform(0.02, 0.8))
         mount, kind = self.random.choice(self.mounts), self.KINDS[self.counts.total() % len(self.KINDS)]
         if kind == "watchdog":

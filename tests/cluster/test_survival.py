@@ -515,7 +515,8 @@ def on_debian_12(*_):
     if not os.environ.get("CLAUDEFS_LAB"):
         raise Skip("CLAUDEFS_LAB is not set")
     os.environ["LAB_KERNEL"] = "6.1"
-    if not call(guest_command("--", "uname", "-r"), 300).out.startswith("6.1."):
+    probe = guest_command("--module=virtio_pci", "--module=virtio_console", "--", "uname", "-r")
+    if not call(probe, 330).out.startswith("6.1."):
         raise Skip("needs Linux 6.1 in the lab: run `LAB_KERNEL=6.1 tests/lab/vm setup` on Debian 12")
     done = call([f"{HERE}/in-guest", "--quick", "--strict", "survival", "--steps", "without_resend"], 800)
     check(done.code == 0, tail(done.out, 6000) + tail(done.err))
