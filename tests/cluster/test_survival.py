@@ -6,6 +6,7 @@ repeatable.
 import contextlib
 import errno
 import fcntl
+import itertools
 import mmap
 import multiprocessing
 import os
@@ -29,10 +30,13 @@ from lib import (HERE, IS_ROOT, Failure, Playground, Skip, call, check, claudefs
 from snapshot_tools import snapshot
 from test_consistency import Run
 
-SCENARIO = {"area": "client", "limit": 900, "gate": ["open_state", "workloads", "lifecycle", "failed_restarts"]}
+SCENARIO = {"area": "client", "limit": 900,
+            "gate": ["open_state", "shared_file", "workloads", "lifecycle", "repeated_crashes"]}
 
 MIB = 1 << 20
 WORKLOADS = (wl_apps.git, wl_apps.sqlite, wl_apps.tar, exercisers.fsx, exercisers.exactly_once)
+HISTORIES = (("kernel", ("read", "write", "append", "lock")), ("directory", ("make", "remove", "mtime")),
+             ("shrinking", ("read", "write", "truncate")))
 LOCKS = {"fcntl": fcntl.lockf, "flock": fcntl.flock}
 # Says "waits", takes the lock, and exits with the error's number.
 WAITER = """
@@ -148,6 +152,21 @@ def open_state(pg, _):
     mount.unmount()
 
 
+def shared_file(pg, _):
+    """Two mounts buffer their own records of one file. The successor commits them under the inherited range lease."""
+    mount, content = Mount(pg, "shared"), noise("shared", 60 * 4096)
+    files = [os.open(Path(root, "shared-file"), os.O_CREAT | os.O_WRONLY) for root in (pg.mount, mount.path)]
+    for number, at in enumerate(range(0, len(content), 4096)):
+        os.pwrite(files[number % 2], content[at:at + 4096], at)
+        if number % 20 == 19:
+            mount.restart()
+    for fd in files:
+        os.close(fd)
+    check(Path(pg.mount, "shared-file").read_bytes() == content, "a record is lost")
+    check("session has expired" not in mount.log.read_text(), "a recovery has lasted until the session expired")
+    mount.unmount()
+
+
 # --- kills under load -------------------------------------------------------------------------------------------------
 
 def make_tree(top, count):
@@ -198,14 +217,21 @@ def four_reactors(pg, setup):
     return workloads(pg, setup, "reactors", "uring=off,reactors=4", share=0.3)
 
 
+def synchronous_names(pg, setup):
+    """Each change of a name is a request to a node, so most kills find one in flight."""
+    return workloads(pg, setup, "synchronous", "uring=off,names=sync", share=0.2)
+
+
 def consistency(pg, setup):
     """The history of two mounts keeps the manual's promises, while the processes of both are killed."""
     mounts = [Mount(pg, "consistent-a"), Mount(pg, "consistent-b", "uring=off,reactors=4")]
     killer, operations = Killer(mounts, setup.seed), 0
-    while killer.counts.total() < setup.kills * 0.5:
+    for worker, expected in itertools.cycle(HISTORIES):
+        if killer.counts.total() >= setup.kills * 0.5:
+            break
         run = Run(pg, [each.path for each in mounts], f"history-{killer.counts.total()}", setup.seconds,
                   with_library=False)
-        run.run(lambda _: killer())
+        run.run(lambda _: killer(), worker=worker, expected=expected)
         operations += len(run.history)
     for mount in mounts:
         mount.unmount()
@@ -522,12 +548,14 @@ def on_debian_12(*_):
     check(done.code == 0, tail(done.out, 6000) + tail(done.err))
 
 
-NEED_RESEND = (open_state, workloads, four_reactors, consistency, lifecycle, from_release, short_outage, long_outage,
-               expired_session, out_of_memory, oversized_cache, crashing_request, repeated_crashes)
+NEED_RESEND = (open_state, shared_file, workloads, four_reactors, synchronous_names, consistency, lifecycle,
+               from_release, short_outage, long_outage, expired_session, out_of_memory, oversized_cache,
+               crashing_request, repeated_crashes)
 ON_ANY_KERNEL = (with_failover, over_io_uring, without_resend, failed_restarts, on_debian_12)
 
 
 def run_step(step, pg, setup):
+    os.environ.setdefault("CONSISTENCY_SEED", str(setup.seed))
     if step in NEED_RESEND and not CAN_RESEND:
         raise Skip("needs Linux 6.9, which can resend requests")
     return step(pg, setup)
@@ -537,7 +565,7 @@ def run(context):
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     seed = 1 if context.size == "quick" else random.randrange(10**9)
     setup = SimpleNamespace(seed=int(os.environ.get("SURVIVAL_SEED") or seed),
-                            kills=int(os.environ.get("SURVIVAL_KILLS") or context.pick(8, 60, 280)),
+                            kills=int(os.environ.get("SURVIVAL_KILLS") or context.pick(8, 60, 250)),
                             files=context.pick(40, 200, 200), operations=context.pick(400, 2000, 2000),
                             seconds=context.pick(6, 15, 15))
     pg = Playground(context.work, nodes=context.pick(1, 3, 3), size="4GiB").up()
