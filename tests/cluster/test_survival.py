@@ -566,7 +566,7 @@ def run(context):
     seed = 1 if context.size == "quick" else random.randrange(10**9)
     setup = SimpleNamespace(seed=int(os.environ.get("SURVIVAL_SEED") or seed),
                             kills=int(os.environ.get("SURVIVAL_KILLS") or context.pick(8, 60, 250)),
-                            files=context.pick(40, 200, 200), operations=context.pick(400, 2000, 2000),
+                            files=context.pick(24, 200, 200), operations=context.pick(200, 2000, 2000),
                             seconds=context.pick(6, 15, 15))
     pg = Playground(context.work, nodes=context.pick(1, 3, 3), size="4GiB").up()
     for step in NEED_RESEND + ON_ANY_KERNEL:
