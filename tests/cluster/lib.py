@@ -146,6 +146,19 @@ def enter_own_network():
     must(["ip", "link", "set", "lo", "up"])
 
 
+def enter_own_mounts():
+    """A mount lasts while any namespace has a copy. So root's mounts from here on are hidden from other scenarios."""
+    clone_newns, mnt_detach = 0x20000, 2
+    libc = ctypes.CDLL(None)
+    if libc.unshare(clone_newns) != 0:
+        return
+    must(["mount", "--make-rprivate", "/"])
+    with open("/proc/self/mounts", "rb") as table:
+        for _, where, kind, *_ in map(bytes.split, table.readlines()):
+            if kind == b"fuse.claudefs":
+                libc.umount2(where, mnt_detach)
+
+
 def tail(text, count=2000):
     if isinstance(text, bytes):
         text = text.decode(errors="replace")

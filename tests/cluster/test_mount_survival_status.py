@@ -10,8 +10,8 @@ import sys
 import time
 from pathlib import Path
 
-from lib import (IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, free_ports, living,
-                 metrics, must, processes_of, wait_for)
+from lib import (IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, enter_own_mounts, free_ports,
+                 living, metrics, must, processes_of, wait_for)
 
 SCENARIO = {"area": "client", "limit": 600, "gate": ["reports", "umount_in_restart", "surroundings"]}
 
@@ -138,6 +138,27 @@ def surroundings(pg):
         check((path / "surroundings").read_text() == "kept", "the file has changed")
     finally:
         call([claudefs(), "umount", "--force", str(path)], 120)
+
+
+def covered_files(pg):
+    """The cluster file and the log are beneath the mount, and named through a link."""
+    need_resend()
+    path, link = Path(pg.directory, "covering"), Path(pg.directory, "covered")
+    path.mkdir()
+    link.symlink_to("covering")
+    shutil.copy(pg.cluster_file, path / "cluster.toml")
+    pid_file = os.path.join(pg.directory, "covering.pid")
+    command = [claudefs(), "mount", pg.address(1), path, "--cluster", link / "cluster.toml", "-o", "uring=off,nonempty",
+               "--log-file", link / "mount.log", "--pid-file"]
+    try:
+        refused = call([*command, link / "mount.pid"], 120, env=clean_environment(pg.directory))
+        check(refused.code != 0 and "--pid-file" in refused.err, f"a pid file in the mount: {refused.err}")
+        must([*command, pid_file], 120, env=clean_environment(pg.directory))
+        (path / "covered").write_text("kept")
+        os.kill(living(pid_file), signal.SIGKILL)
+        must(["sync", path / "covered"], 60)
+    finally:
+        call([claudefs(), "umount", "--force", path], 120)
 
 
 def outage(pg):
@@ -272,9 +293,11 @@ def playground(work):
 
 
 def run(context):
+    enter_own_mounts()
     pg = Playground(context.work, nodes=1, mount=False).up()
     pg.wait_level()
-    for step in (reports, umount_in_restart, surroundings, wait_for_users, container, failover, older, outage):
+    for step in (reports, umount_in_restart, surroundings, covered_files, wait_for_users, container, failover, older,
+                 outage):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=180)
     if not context.only or "playground" in context.only:

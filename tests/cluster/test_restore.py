@@ -8,9 +8,10 @@ import os
 import random
 import re
 import shutil
+import signal
 import time
 
-from lib import IS_ROOT, Failure, Playground, call, check, claudefs, clean_environment, wait_for
+from lib import IS_ROOT, Failure, Playground, call, check, claudefs, clean_environment, processes_of, wait_for
 from snapshot_tools import admin, audit_records, snapshot
 from stores import CheckingStore
 from test_tier import refused, tier_of
@@ -160,6 +161,18 @@ def look_back(pg, store, copy, before):
     wait_for(lambda: not [name for name in os.listdir(pg.work) if name.startswith("claudefs-copy-")], 60, "an end of the copy's server")
 
 
+def ends_with_its_process(pg, store, copy):
+    """The copy's server is in the mount's process, so no successor could serve it."""
+    where = os.path.join(pg.work, "killed")
+    os.makedirs(where)
+    done = use_store(pg, store, "tier open", "a/", where, "--copy", copy, "--directory", pg.work)
+    check(done.code == 0, f"tier open: {done.out}{done.err}")
+    for pid in processes_of(where + "\0"):
+        os.kill(pid, signal.SIGKILL)
+    check(call(["stat", os.path.join(where, "absent")], 30).code != 0, "a killed mount answers")
+    pg.umount(where)
+
+
 def change(top):
     """Removes, renames, changes and adds."""
     shutil.rmtree(os.path.join(top, "directory 3"))
@@ -246,6 +259,7 @@ def run(context):
         delay = time.time() - changed
         check("newest copy of the metadata" in tier_of(pg, "status").out, "tier status does not say how old the copy is")
         look_back(pg, store, copy, first)
+        ends_with_its_process(pg, store, copy)
         done = restore(pg, store, "a/")
         check(done.code == 1 and "has files already" in done.err, "a living cluster is restored: %s%s" % (done.out, done.err))
         copied = json.loads(tier_of(pg, "copies", "--json").out)["copies"][-1]["seconds"]

@@ -25,8 +25,8 @@ from unittest import mock
 import exercisers
 import wl_apps
 from killed_mounts import CAN_RESEND, PATIENCE, Killer, Mount, has_ended
-from lib import (HERE, IS_ROOT, Failure, Playground, Skip, call, check, claudefs, guest_command, kill_mount, must,
-                 noise, tail, wait_for)
+from lib import (HERE, IS_ROOT, Failure, Playground, Skip, call, check, claudefs, enter_own_mounts, guest_command,
+                 kill_mount, must, noise, tail, wait_for)
 from snapshot_tools import snapshot
 from test_consistency import Run
 
@@ -432,6 +432,32 @@ def lifecycle(pg, _):
     closed.verify(pg.mount)
 
 
+def during_handover(pg, _):
+    """The old process dies when the new one has its state."""
+    mount = Mount(pg, "during-handover")
+
+    def has_device(pid):
+        with contextlib.suppress(OSError):
+            return any(os.readlink(each) == "/dev/fuse" for each in Path(f"/proc/{pid}/fd").iterdir())
+
+    old = mount.pid()
+    new = subprocess.Popen(["sh", "-c", 'read _; exec "$@"', "sh", claudefs(), "mount", "--replace", "--foreground",
+                            mount.path], stdin=subprocess.PIPE)
+
+    def replace_and_kill():
+        new.stdin.close()
+        wait_for(lambda: has_device(new.pid), PATIENCE, "the handover", 0.001)
+        time.sleep(0.005)
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(old, signal.SIGKILL)
+        mount.ask()
+
+    closed = keeps_a_locked_file(mount, "during-handover", replace_and_kill, mount.restart)
+    mount.unmount()
+    new.wait(PATIENCE)
+    closed.verify(pg.mount)
+
+
 def from_release(pg, _):
     """A mount of the last release survives kills once this executable has replaced it."""
     if not os.environ.get("CLAUDEFS_LATEST"):
@@ -549,8 +575,8 @@ def on_debian_12(*_):
 
 
 NEED_RESEND = (open_state, shared_file, workloads, four_reactors, synchronous_names, consistency, lifecycle,
-               from_release, short_outage, long_outage, expired_session, out_of_memory, oversized_cache,
-               crashing_request, repeated_crashes)
+               during_handover, from_release, short_outage, long_outage, expired_session, out_of_memory,
+               oversized_cache, crashing_request, repeated_crashes)
 ON_ANY_KERNEL = (with_failover, over_io_uring, without_resend, failed_restarts, on_debian_12)
 
 
@@ -562,6 +588,7 @@ def run_step(step, pg, setup):
 
 
 def run(context):
+    enter_own_mounts()
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     seed = 1 if context.size == "quick" else random.randrange(10**9)
     setup = SimpleNamespace(seed=int(os.environ.get("SURVIVAL_SEED") or seed),

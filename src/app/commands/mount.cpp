@@ -15,6 +15,7 @@
 #include "app/mount/mount_budgets.h"
 #include "app/mount/mount_daemon.h"
 #include "app/mount/mount_options.h"
+#include "app/mount/mount_paths.h"
 #include "app/mount/passthrough_directory.h"
 #include "app/process/daemonizer.h"
 #include "app/process/log_output.h"
@@ -254,11 +255,6 @@ Result<MountDaemonOptions> daemon_options(const MountFlags& options, const Mount
   return out;
 }
 
-// The mount's process would wait for its own answer if it used such a path.
-bool lies_in_mount(const MountFlags& options, const std::string& path) {
-  return !path.empty() && (absolute_path(path) + "/").starts_with(absolute_path(options.mount_point) + "/");
-}
-
 Result<CacheDirectory> disk_cache_of(const MountFlags& options) {
   u64 bytes = 0;
   if (!options.cache_size.empty()) {
@@ -268,7 +264,7 @@ Result<CacheDirectory> disk_cache_of(const MountFlags& options) {
     return fail(Errc::invalid_argument, "--cache-size needs --cache-dir: the directory of the cache");
   if (options.cache_directory.empty()) return CacheDirectory{};
   const std::string directory = absolute_path(options.cache_directory);
-  if (lies_in_mount(options, directory))
+  if (leads_into(options.mount_point, directory))
     return fail(Errc::invalid_argument,
                 "--cache-dir lies in the mount itself: give a directory of this machine's disk");
   return options.fake ? CacheDirectory{} : prepare_cache_directory(directory, bytes);
@@ -287,7 +283,7 @@ Result<PassthroughSettings> passthrough_of(const MountFlags& options, const Moun
     return fail(Errc::invalid_argument,
                 "--passthrough-dir excludes --failover and -o kernel_writeback: remove one of them");
   PassthroughSettings out{absolute_path(options.passthrough_directory), 0, options.close_to_open};
-  if (lies_in_mount(options, out.directory))
+  if (leads_into(options.mount_point, out.directory))
     return fail(Errc::invalid_argument,
                 "--passthrough-dir lies in the mount itself: give a directory of this machine's disk");
   if (!options.passthrough_size.empty()) {
@@ -334,7 +330,7 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
     outcome = prepare_process("", options.log_level);
   }
   // Once the old process serves again, this one must not get the recalls of their session.
-  if (outcome && daemon.taken && !daemon.recovery) outcome = check_still_offered(daemon.taken->connection);
+  if (outcome && daemon.taken && !daemon.recovery) outcome = check_still_offered(*daemon.taken);
   if (daemon.recovery) {
     if (!options.pid_file.empty()) (void)write_file(options.pid_file, std::to_string(::getpid()));
     const Result<int> device = daemon.recovery->take_device();
@@ -443,14 +439,18 @@ Result<void> recover(const MountFlags& given) {
   TRY_ASSIGN(daemon.recovery, MountRecovery::succeed(std::atoi(given.source.c_str()), given.mount_point));
   if (daemon.recovery == nullptr) return {};
   const SavedMount& saved = daemon.recovery->saved();
-  TRY_ASSIGN(daemon.spec, spec_after_crash(saved.settings.cluster_file, saved.spec));
+  const auto outside = [&](const std::string& path) {
+    return leads_into(given.mount_point, path) ? "" : path;
+  };
+  TRY_ASSIGN(daemon.spec, spec_after_crash(outside(saved.settings.cluster_file), saved.spec));
   if (!saved.failover_file.empty()) {
     daemon.failover.emplace().cluster_file = saved.failover_file;
-    TRY_ASSIGN(daemon.failover->spec, spec_after_crash(saved.failover_file, saved.failover_spec));
+    TRY_ASSIGN(daemon.failover->spec, spec_after_crash(outside(saved.failover_file), saved.failover_spec));
   }
   daemon.logs_to_standard_error = saved.logs_to_standard_error;
   daemon.mount.mount_namespace = daemon.recovery->mount_namespace();
   TakenMount taken{.number = saved.number, .handover = saved.settings};
+  taken.handover.log_file = outside(saved.settings.log_file);
   return serve_taken({.foreground = true}, std::move(daemon), std::move(taken));
 }
 
@@ -472,7 +472,7 @@ Result<void> run(MountFlags options, bool for_mount8) {
   TRY_ASSIGN(MountDaemonOptions daemon, daemon_options(options, settings));
   TRY_ASSIGN(daemon.passthrough, passthrough_of(options, settings));
   TRY_ASSIGN(daemon.disk_cache, disk_cache_of(options));
-  if (lies_in_mount(options, options.pid_file))
+  if (leads_into(options.mount_point, options.pid_file))
     return fail(Errc::invalid_argument,
                 "--pid-file lies in the mount itself: give a file outside of it, as in /run");
   if (options.fake) return {};

@@ -44,6 +44,7 @@ MountDaemonOptions mount_options(const OpenFlags& options, const cluster::Cluste
   out.mount.source = fmt::format("{}/{}", out.seeds.front(), options.volume);
   out.mount.flags = MS_RDONLY;
   out.metrics.address = "off";
+  out.recovers = false;  // the server ends with this process, so a successor would wait for ever
   out.access_times = client::AccessTimes::none;
   return out;
 }

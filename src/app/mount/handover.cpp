@@ -6,8 +6,10 @@
 
 #include <cerrno>
 #include <climits>
+#include <csignal>
 
 #include "app/manage.h"
+#include "app/mount/thread_states.h"
 #include "manage/local/mount_socket.h"
 #include "wire/codec.h"
 
@@ -44,21 +46,29 @@ Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted, unsigned 
   return out;
 }
 
-static Error offer_has_ended() {
-  return {
+// The old process waits 30 s before it serves again. If it has died sooner, its offer stands.
+static Result<void> check_ended_offer(const TakenMount& taken) {
+  constexpr std::chrono::seconds kOfferStandsFor{25};
+  ucred peer{};
+  socklen_t size = sizeof peer;
+  const bool has_died =
+      ::getsockopt(taken.connection, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.pid > 0 &&
+      (is_ending(static_cast<u32>(peer.pid)).value_or(false) || (::kill(peer.pid, 0) != 0 && errno == ESRCH));
+  if (has_died && std::chrono::steady_clock::now() - taken.asked_at < kOfferStandsFor) return {};
+  return fail(
       Errc::timed_out,
-      "the mount's old process does not wait for this one any more: see `claudefs status`, and try again"};
+      "the mount's old process does not wait for this one any more: see `claudefs status`, and try again");
 }
 
-Result<void> check_still_offered(int connection) {
+Result<void> check_still_offered(const TakenMount& taken) {
   std::byte nothing{};
-  if (::recv(connection, &nothing, 1, MSG_DONTWAIT | MSG_PEEK) == 0) return fail(offer_has_ended());
+  if (::recv(taken.connection, &nothing, 1, MSG_DONTWAIT | MSG_PEEK) == 0) return check_ended_offer(taken);
   return {};
 }
 
-Result<void> say_taken(int connection) {
+Result<void> say_taken(const TakenMount& taken) {
   const std::byte answer{1};
-  if (::send(connection, &answer, 1, MSG_NOSIGNAL) != 1) return fail(offer_has_ended());
+  if (::send(taken.connection, &answer, 1, MSG_NOSIGNAL) != 1) return check_ended_offer(taken);
   return {};
 }
 

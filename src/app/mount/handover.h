@@ -77,10 +77,11 @@ struct TakenMount {
   int device = -1;     // /dev/fuse
   std::string number;  // the kernel's number of the file system, such as "0:57"
   MountHandover handover;
+  std::chrono::steady_clock::time_point asked_at = std::chrono::steady_clock::now();
 };
 Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted, unsigned timeout_seconds);
-// Both fail if the old process does not wait any more.
-Result<void> check_still_offered(int connection);
-Result<void> say_taken(int connection);
+// Both fail if the old process may have served again since its offer.
+Result<void> check_still_offered(const TakenMount& taken);
+Result<void> say_taken(const TakenMount& taken);
 
 }  // namespace claudefs::app

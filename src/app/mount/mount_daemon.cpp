@@ -737,7 +737,7 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
       mount.tracer.export_to(mount.options.tracing, settings_of(mount).files.client_name);
   if (!exports && !is_successor) co_return exports;
   if (taken && !is_successor) {
-    co_await say_taken(taken->connection);
+    co_await say_taken(*taken);
     ::close(taken->connection);
     mount.owns_session = true;
   }

@@ -41,14 +41,15 @@ TEST(MountSocket, both_processes_agree_on_who_has_the_mount) {
     int ends[2];  // they do not block, so the old process has no patience
     ASSERT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
     const auto [older, newer] = ends;
-    EXPECT_TRUE(check_still_offered(newer));
+    const TakenMount taken{.connection = newer};
+    EXPECT_TRUE(check_still_offered(taken));
     if (in_time) {
-      EXPECT_TRUE(say_taken(newer));
+      EXPECT_TRUE(say_taken(taken));
       EXPECT_TRUE(is_taken(older));
     } else {
       EXPECT_FALSE(is_taken(older));
-      EXPECT_FALSE(check_still_offered(newer));
-      EXPECT_FALSE(say_taken(newer));
+      EXPECT_FALSE(check_still_offered(taken));
+      EXPECT_FALSE(say_taken(taken));
     }
     ::close(older);
     ::close(newer);
