@@ -163,9 +163,10 @@ def look_back(pg, store, copy, before):
 
 def ends_with_its_process(pg, store, copy):
     """The copy's server is in the mount's process, so no successor could serve it."""
-    where = os.path.join(pg.work, "killed")
+    scratch = os.path.join(pg.work, "killed")  # the server's directory stays behind
+    where = os.path.join(scratch, "mnt")
     os.makedirs(where)
-    done = use_store(pg, store, "tier open", "a/", where, "--copy", copy, "--directory", pg.work)
+    done = use_store(pg, store, "tier open", "a/", where, "--copy", copy, "--directory", scratch)
     check(done.code == 0, f"tier open: {done.out}{done.err}")
     for pid in processes_of(where + "\0"):
         os.kill(pid, signal.SIGKILL)
