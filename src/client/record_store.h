@@ -41,6 +41,7 @@ enum class RecordKind : u8 {
   request,
   result,
   replay,
+  replay_file,
   replay_step,
   losses,
   removed_directory,

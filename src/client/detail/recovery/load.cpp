@@ -131,6 +131,11 @@ void Recovery::load_replay() {
     inherited_.replay = body_of<SavedReplay>(found);
     state_.recorder.set(RecordKind::replay, 0, std::move(found.record));
   }
+  for (RecordStore::Found& found : store.take(RecordKind::replay_file)) {
+    const SavedReplayFile saved = body_of<SavedReplayFile>(found);
+    inherited_.files[saved.inode] = saved;
+    state_.recorder.set(RecordKind::replay_file, saved.inode.value, std::move(found.record));
+  }
 }
 
 void Recovery::load_pending() {
@@ -195,9 +200,10 @@ void Recovery::load_inherited_leases() {
   const Pending& pending = inherited_.left.pending;
   std::map<InodeId, meta::RangeSet> ranges;
   const auto is_shared = [&](InodeId file) {
-    return std::ranges::any_of(std::array{&replay.files, &pending.files}, [&](const auto* files) {
-      return files->contains(file) && files->at(file).unwritten;
-    });
+    const auto replayed = inherited_.files.find(file);
+    if (replayed != inherited_.files.end() && replayed->second.basis && replayed->second.basis->unwritten)
+      return true;
+    return pending.files.contains(file) && pending.files.at(file).unwritten.has_value();
   };
   const auto add_change = [&](const PendingChange& change) {
     const InodeId first = change.inodes.front();
@@ -227,11 +233,15 @@ void Recovery::distrust_all() {
   log::error("client",
              "the state of the mount's last process is damaged; its pending changes are not applied");
   Pending& pending = inherited_.left.pending;
-  SavedReplay& replay = inherited_.replay;
+  const auto replayed = [this](InodeId inode) -> SavedReplayFile& {
+    return inherited_.files.try_emplace(inode, inode).first->second;
+  };
   std::set<InodeId> inodes;
   for (const PendingChange& change : inherited_.changes) {
     inodes.insert(change.inodes.begin(), change.inodes.end());
-    if (change.basis.raises_version) replay.files.try_emplace(change.inodes.front());
+    if (std::optional<FileBasis>& basis = replayed(change.inodes.front()).basis;
+        change.basis.raises_version && !basis)
+      basis.emplace();
   }
   for (const PendingChange& change : pending.changes) {
     inodes.insert(change.inodes.begin(), change.inodes.end());
@@ -241,7 +251,7 @@ void Recovery::distrust_all() {
     inodes.insert(file);
     pending.files.try_emplace(file);
   }
-  replay.conflicts.insert(replay.conflicts.end(), inodes.begin(), inodes.end());
+  for (const InodeId inode : inodes) replayed(inode).conflicts = true;
   state_.inherited.for_writing.clear();
   state_.inherited.ranges.clear();
   const Error loss{Errc::io_error, "the mount's process died and left damaged state; changes may be lost"};

@@ -100,7 +100,7 @@ struct SavedResult {
   static auto fields(auto& self) { return field_list(self.call, self.kind, self.code, self.reply); }
 };
 
-// A replay under way, without its changes.
+// A replay under way, without its log.
 struct SavedReplay {
   struct Session {   // Replayer::Expired
     SessionId id{};  // 0: it has not expired
@@ -113,11 +113,17 @@ struct SavedReplay {
     }
   };
   std::vector<Session> sessions;
-  std::map<InodeId, FileBasis> files;  // these three: ReplayLog
-  std::vector<InodeId> conflicts;
-  std::map<InodeId, u64> contested;
+  static auto fields(auto& self) { return field_list(self.sessions); }
+};
+
+// What a ReplayLog knows of one inode.
+struct SavedReplayFile {
+  InodeId inode{};
+  std::optional<FileBasis> basis = {};
+  bool conflicts = false;
+  u64 contested = 0;
   static auto fields(auto& self) {
-    return field_list(self.sessions, self.files, self.conflicts, self.contested);
+    return field_list(self.inode, self.basis, self.conflicts, self.contested);
   }
 };
 

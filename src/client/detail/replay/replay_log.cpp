@@ -76,6 +76,7 @@ void ReplayLog::add(Pending pending, const std::set<InDoubt>& applied) {
   std::erase_if(pending.changes, [&](const PendingChange& change) { return is_applied(change.in_doubt); });
   for (const PendingChange& change : pending.changes)
     if (change.basis.raises_version) --pending.files.at(change.inodes.front()).data_version;
+  for (const auto& [file, basis] : pending.files) unrecorded_.insert(file);
   files_.merge(pending.files);
   const auto add_buffer_of = [&](InodeId file) {
     auto buffer = pending.buffers.extract(file);
@@ -96,7 +97,7 @@ void ReplayLog::add_buffer(InodeId file, PendingBuffer buffer, bool request_appl
   if (buffer.conflicts) mark_conflict(file);
   if (request_applied) {
     drop_applied_part(buffer);
-    u64& version = files_.at(file).data_version;
+    u64& version = change_basis(file).data_version;
     version = std::max(version, buffer.request.data_version);
   }
   if (!buffer.flushing.empty()) buffer.dirty.absorb_below(std::move(buffer.flushing));
@@ -198,7 +199,12 @@ std::vector<std::vector<ReplayLog::Precondition>> ReplayLog::preconditions(std::
 
 void ReplayLog::pop_applied(std::size_t count) {
   for (; count != 0; --count, changes_.pop_front())
-    if (changes_.front().basis.raises_version) ++files_.at(changes_.front().inodes.front()).data_version;
+    if (changes_.front().basis.raises_version) ++change_basis(changes_.front().inodes.front()).data_version;
+}
+
+FileBasis& ReplayLog::change_basis(InodeId file) {
+  unrecorded_.insert(file);
+  return files_.at(file);
 }
 
 // So an incomplete file is not renamed into place, and a file that lacks its new name keeps its old one.
@@ -213,11 +219,12 @@ void ReplayLog::pop_conflict() {
     ++contested_[change.inodes.front()];
   else if (!changes_names(kind) && files_.contains(change.inodes.front()))
     mark_conflict(change.inodes.front());
+  unrecorded_.insert(change.inodes.front());
   changes_.pop_front();
 }
 
 // Changes without a record are at the front, where they have replaced one, or at the back.
-void ReplayLog::record(Recorder& recorder, SavedReplay& saved, u64 keep_from) {
+void ReplayLog::record(Recorder& recorder, u64 keep_from) {
   const auto put = [&](PendingChange& change, u64 number) {
     change.record = number;
     const SavedStep step{number,        change.shard, change.step,
@@ -233,17 +240,25 @@ void ReplayLog::record(Recorder& recorder, SavedReplay& saved, u64 keep_from) {
   auto unrecorded = changes_.end();
   while (unrecorded != changes_.begin() && std::prev(unrecorded)->record == 0) --unrecorded;
   for (; unrecorded != changes_.end(); ++unrecorded) put(*unrecorded, ++last_record_);
-  saved.files = files_;
-  saved.conflicts.assign(conflicts_.begin(), conflicts_.end());
-  saved.contested = contested_;
+  for (const InodeId inode : std::exchange(unrecorded_, {})) record_file(recorder, inode);
 }
 
-void ReplayLog::restore(const SavedReplay& saved, std::deque<PendingChange> changes) {
+void ReplayLog::record_file(Recorder& recorder, InodeId inode) const {
+  SavedReplayFile saved{.inode = inode, .conflicts = conflicts_.contains(inode)};
+  if (const auto basis = files_.find(inode); basis != files_.end()) saved.basis = basis->second;
+  if (const auto count = contested_.find(inode); count != contested_.end()) saved.contested = count->second;
+  recorder.set(RecordKind::replay_file, inode.value, wire::encode(saved));
+}
+
+void ReplayLog::restore(const std::map<InodeId, SavedReplayFile>& files, std::deque<PendingChange> changes) {
   changes_ = std::move(changes);
   if (!changes_.empty()) last_record_ = changes_.back().record;
-  files_ = saved.files;
-  conflicts_.insert(saved.conflicts.begin(), saved.conflicts.end());
-  contested_ = saved.contested;
+  for (const auto& [inode, saved] : files) {
+    if (saved.basis) files_[inode] = *saved.basis;
+    if (saved.conflicts) conflicts_.insert(inode);
+    if (saved.contested != 0) contested_[inode] = saved.contested;
+    unrecorded_.insert(inode);  // it differs from its record if the store was damaged
+  }
 }
 
 meta::Caller ReplayLog::owner_of(const PendingChange& change) const {

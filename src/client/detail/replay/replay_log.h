@@ -33,7 +33,10 @@ class ReplayLog {
     for (std::size_t i = 0; i < with.size(); ++i) changes_[i].record = 0;
   }
   // No further change of the inode is replayed, except for the release of locks.
-  void mark_conflict(InodeId inode) { conflicts_.insert(inode); }
+  void mark_conflict(InodeId inode) {
+    conflicts_.insert(inode);
+    unrecorded_.insert(inode);
+  }
   // After the replay: true if no other client has written to the file or taken its locks.
   bool is_as_expected(const meta::Inode& file) const {
     return !conflicts_.contains(file.id) && !contested_.contains(file.id) &&
@@ -43,18 +46,21 @@ class ReplayLog {
   bool writes_records(const PendingChange& change) const;
 
   // For crash recovery. `keep_from`: the record of a change that has left the log and is still needed, or 0.
-  void record(Recorder& recorder, SavedReplay& saved, u64 keep_from);
-  void restore(const SavedReplay& saved, std::deque<PendingChange> changes);
+  void record(Recorder& recorder, u64 keep_from);
+  void restore(const std::map<InodeId, SavedReplayFile>& files, std::deque<PendingChange> changes);
 
  private:
   void add_buffer(InodeId file, PendingBuffer buffer, bool request_applied);
   bool depends_on_conflict(const PendingChange& change) const;
+  FileBasis& change_basis(InodeId file);
+  void record_file(Recorder& recorder, InodeId inode) const;
 
   std::deque<PendingChange> changes_;
   std::map<InodeId, FileBasis> files_;  // as they are before `changes_`, unless another client changed them
   std::set<InodeId> conflicts_;
   // The number of a shared file's records that conflict. Its other records are still replayed.
   std::map<InodeId, u64> contested_;
+  std::set<InodeId> unrecorded_;    // their entries in those three have changed since record()
   u64 last_record_ = u64{1} << 32;  // leaves room for the changes that replace the first
 };
 

@@ -50,7 +50,10 @@ std::string conflict_reason(const Error& error) {
 
 void Replayer::start(Expired expired) {
   const bool is_first = run_ == nullptr;
-  if (is_first) run_.reset(new Run{.paths = ReplayPaths(session_, names_)});
+  if (is_first) {
+    record();  // erases what the last replay has left
+    run_.reset(new Run{.paths = ReplayPaths(session_, names_)});
+  }
   // This process may not have heard yet where its predecessor had attached.
   if (run_->is_inherited) {
     std::set<ShardId> shards = run_->shards;
@@ -64,7 +67,7 @@ void Replayer::start(Expired expired) {
 void Replayer::start(Inherited inherited) {
   CFS_CHECK(run_ == nullptr);
   run_.reset(new Run{.paths = ReplayPaths(session_, names_), .is_inherited = true});
-  run_->log.restore(inherited.replay, std::move(inherited.changes));
+  run_->log.restore(inherited.files, std::move(inherited.changes));
   run_->changes = run_->log.changes().size();
   for (const PendingChange& change : run_->log.changes()) run_->shards.insert(change.shard);
   add(std::move(inherited.left));
@@ -86,8 +89,14 @@ void Replayer::record() {
   if (!recorder) return;
   if (run_ == nullptr) {
     recorder.erase(RecordKind::replay, 0);
+    recorder.erase_below(RecordKind::replay_file, UINT64_MAX);
     return recorder.erase_below(RecordKind::replay_step, UINT64_MAX);
   }
+  if (std::exchange(run_->recorded, run_->expired.size()) != run_->expired.size()) record_sessions();
+  run_->log.record(recorder, run_->keeping);
+}
+
+void Replayer::record_sessions() {
   SavedReplay saved;
   for (const Expired& each : run_->expired) {
     saved.sessions.push_back({each.session,
@@ -99,8 +108,7 @@ void Replayer::record() {
     for (const auto& [inode, name] : each.names)
       saved.sessions.back().names[inode] = {name.first, name.second};
   }
-  run_->log.record(recorder, saved, run_->keeping);
-  recorder.set(RecordKind::replay, 0, wire::encode(saved));
+  common_.recorder.set(RecordKind::replay, 0, wire::encode(saved));
 }
 
 // True while no session has expired: the changes are those of a dead process, whose leases last.

@@ -38,7 +38,8 @@ class Replayer {
   };
   struct Inherited {
     Expired left;
-    SavedReplay replay;  // these two: if the dead process was replaying
+    SavedReplay replay;  // these three: if the dead process was replaying
+    std::map<InodeId, SavedReplayFile> files;
     std::deque<PendingChange> changes;
   };
   // Other requests wait until the replay is over. If one is under way, it goes on under the new session.
@@ -55,6 +56,7 @@ class Replayer {
     ReplayLog log;
     std::deque<Expired> expired;
     std::size_t resumed = 0;                    // so many of `expired`
+    std::size_t recorded = 0;                   // likewise
     std::set<ShardId> shards;                   // that it needs; it waits for no other
     std::map<u32, RecoveryDirectory> recovery;  // by uid
     std::set<InodeId> lost_locks;
@@ -64,6 +66,7 @@ class Replayer {
     u64 changes = 0, bytes = 0, replayed = 0, conflicts = 0;
   };
   void add(Expired expired);
+  void record_sessions();
   bool has_leases() const;
   bool goes_alone(const PendingChange& change) const;
   std::vector<std::vector<ReplayLog::Precondition>> preconditions(std::size_t count) const;
