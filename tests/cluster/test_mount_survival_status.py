@@ -12,6 +12,7 @@ from pathlib import Path
 
 from lib import (IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, enter_own_mounts, free_ports,
                  living, metrics, must, processes_of, wait_for)
+from test_enrolment import Client
 
 SCENARIO = {"area": "client", "limit": 600, "gate": ["reports", "umount_in_restart", "surroundings"]}
 
@@ -146,7 +147,7 @@ def covered_files(pg):
     path, link = Path(pg.directory, "covering"), Path(pg.directory, "covered")
     path.mkdir()
     link.symlink_to("covering")
-    shutil.copy(pg.cluster_file, path / "cluster.toml")
+    shutil.copy(Client(pg, "covered", "--root").file, path / "cluster.toml")
     pid_file = os.path.join(pg.directory, "covering.pid")
     command = [claudefs(), "mount", pg.address(1), path, "--cluster", link / "cluster.toml", "-o", "uring=off,nonempty",
                "--log-file", link / "mount.log", "--pid-file"]
@@ -154,6 +155,8 @@ def covered_files(pg):
         refused = call([*command, link / "mount.pid"], 120, env=clean_environment(pg.directory))
         check(refused.code != 0 and "--pid-file" in refused.err, f"a pid file in the mount: {refused.err}")
         must([*command, pid_file], 120, env=clean_environment(pg.directory))
+        time.sleep(6)  # an enrolled client reads its cluster file every 5 s
+        must(["stat", "--file-system", path], 60)
         (path / "covered").write_text("kept")
         os.kill(living(pid_file), signal.SIGKILL)
         must(["sync", path / "covered"], 60)
@@ -186,6 +189,7 @@ def outage(pg):
             mount.kill()
         wait_for(lambda: all("waits for the cluster" in mount.log.read_text() for mount in (kept, aborted)), 60,
                  "successors that wait")
+        check("error=" in kept.log.read_text().partition("waits for the cluster")[2], "the log names no cause")
         for mount in (kept, aborted):
             done = mount.umount("--timeout", "3")
             check(done.code == 1 and "is still mounted" in done.err and is_listed(mount.path), f"umount: {done.err}")

@@ -382,6 +382,35 @@ def out_of_memory(pg, _):
         return f"{oom_kills()} OOM kills"
 
 
+def group_oom_kill(pg, _):
+    """With memory.oom.group, the kernel kills the cgroup's processes at once. It must spare the watchdog."""
+    with memory_cgroup(pg.work, 256 * MIB) as (group, _):
+        if not (group / "memory.oom.group").exists():
+            raise Skip("this kernel has no memory controller of cgroup version 2")
+        (group / "memory.oom.group").write_text("1")
+        mount = mount_in(group, pg, "group", "uring=off")
+        closed = Unsynced(mount, "group")
+        for _ in range(2):
+            old = mount.pid()
+            closed.write(3)
+            hog = call([sys.executable, "-c", HOG, group / "cgroup.procs", mount.pid_file, mount.pid_file.read_text()],
+                       PATIENCE)
+            check(hog.code == -signal.SIGKILL, f"the program that takes the memory ends with {hog.code}")
+            adjustment = Path(f"/proc/{mount.successor_of(old)}/oom_score_adj").read_text()
+            check(adjustment == Path("/proc/self/oom_score_adj").read_text(), f"the successor has {adjustment}")
+            mount.ask()
+        closed.verify(mount.path, pg.mount)
+
+        def warns():
+            line = next(each for each in pg.status()["local_mounts"] if each["path"] == str(mount.path))
+            return line["survives"] != "unknown" and ["memory.oom.group" in line["why"]]
+
+        check(wait_for(warns, PATIENCE, "the mount's status") == [False], "status warns of a protected watchdog")
+        Path(f"/proc/{mount.watchdog()}/oom_score_adj").write_text("0")
+        check(wait_for(warns, PATIENCE, "the mount's status") == [True], "status hides an unprotected watchdog")
+        mount.unmount()
+
+
 def oversized_cache(pg, _):
     """The mount's own cache exceeds the limit. Each successor must get that memory back."""
     with memory_cgroup(pg.work, 256 * MIB) as (group, oom_kills):
@@ -563,6 +592,17 @@ def without_resend(pg, _):
     keeps_only_changes(pg, Mount(pg, "old-kernel"), "old-kernel")
 
 
+def run_in_guest(steps):
+    done = call([f"{HERE}/in-guest", "--quick", "--strict", "survival", "--steps", steps], 800)
+    check(done.code == 0, tail(done.out, 6000) + tail(done.err))
+
+
+def group_oom_kill_in_lab(*_):
+    if not os.environ.get("CLAUDEFS_LAB"):
+        raise Skip("CLAUDEFS_LAB is not set")
+    run_in_guest("group_oom_kill")
+
+
 def on_debian_12(*_):
     if not os.environ.get("CLAUDEFS_LAB"):
         raise Skip("CLAUDEFS_LAB is not set")
@@ -570,14 +610,13 @@ def on_debian_12(*_):
     probe = guest_command("--module=virtio_pci", "--module=virtio_console", "--", "uname", "-r")
     if not call(probe, 330).out.startswith("6.1."):
         raise Skip("needs Linux 6.1 in the lab: run `LAB_KERNEL=6.1 tests/lab/vm setup` on Debian 12")
-    done = call([f"{HERE}/in-guest", "--quick", "--strict", "survival", "--steps", "without_resend"], 800)
-    check(done.code == 0, tail(done.out, 6000) + tail(done.err))
+    run_in_guest("without_resend")
 
 
 NEED_RESEND = (open_state, shared_file, workloads, four_reactors, synchronous_names, consistency, lifecycle,
                during_handover, from_release, short_outage, long_outage, expired_session, out_of_memory,
-               oversized_cache, crashing_request, repeated_crashes)
-ON_ANY_KERNEL = (with_failover, over_io_uring, without_resend, failed_restarts, on_debian_12)
+               group_oom_kill, oversized_cache, crashing_request, repeated_crashes)
+ON_ANY_KERNEL = (with_failover, over_io_uring, without_resend, failed_restarts, group_oom_kill_in_lab, on_debian_12)
 
 
 def run_step(step, pg, setup):

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <fstream>
 #include <set>
 
 #include "app/mount/mount_users.h"
@@ -23,6 +24,8 @@ bool is_own_child(pid_t pid) {
 [[noreturn]] void act_as_init(pid_t first, const sigset_t& signals) {
   // A process has no command line during execve, so one look may miss it.
   constexpr timespec kRound{.tv_sec = 1, .tv_nsec = 0}, kSecondLook{.tv_sec = 0, .tv_nsec = 100'000'000};
+  // memory.oom.group would kill this process, and so the watchdog. It needs CAP_SYS_RESOURCE.
+  std::ofstream("/proc/self/oom_score_adj") << -1000;
   int exit_status = 0, stop = 0;
   std::set<pid_t> serving{first}, told_to_stop;
   for (int rounds_alone = 0; rounds_alone < 2;) {

@@ -15,6 +15,7 @@
 
 #include "app/process/signals.h"
 #include "base/log.h"
+#include "manage/local/hardware.h"
 #include "wire/codec.h"
 
 namespace claudefs::app {
@@ -227,6 +228,13 @@ void MountRecovery::poll(const access::fuse::SessionStats& session) {
     is_settled_ = true;
     note_progress();
   }
+}
+
+bool MountRecovery::can_oom_kill_watchdog() const {
+  if (!memory_ || !manage::is_in_oom_group()) return false;
+  int adjustment = 0;
+  std::ifstream(fmt::format("/proc/{}/oom_score_adj", memory_->life().watchdog.load())) >> adjustment;
+  return adjustment != -1000;
 }
 
 MountRecovery::Status MountRecovery::status(const access::fuse::SessionStats& session) const {

@@ -73,6 +73,7 @@ class MountRecovery {
   void poll(const access::fuse::SessionStats& session);
   bool is_settled() const { return is_settled_; }
   Status status(const access::fuse::SessionStats& session) const;
+  bool can_oom_kill_watchdog() const;  // together with this process; it reads a few files
 
  private:
   Result<void> start_watchdog(int device);

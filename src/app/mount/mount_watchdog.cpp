@@ -28,10 +28,12 @@ constexpr int kSpawnAgainMilliseconds = 200;
 
 // A copy of this process would not do: it would hold keys, and `pkill claudefs` or a lack of memory would
 // end both. A successor kills this shell once it has its own, so the loop covers only its first moments.
+// With an adjustment of -1000, memory.oom.group spares the shell. A successor gets the old one back.
 constexpr const char* kRestartScript =
-    "trap '' HUP INT TERM; read line; for pause in 0 0 0 0 0 0 1 1 2 4; do "
-    "/proc/self/fd/6 mount --recover $$ \"$MOUNT_POINT\" && exit; [ $pause = 0 ] || sleep $pause; done; echo "
-    "1 >&5";
+    "trap '' HUP INT TERM; oom=/proc/self/oom_score_adj; { read old <$oom; echo -1000 >$oom; } 2>/dev/null; "
+    "read line; for pause in 0 0 0 0 0 0 1 1 2 4; do "
+    "({ echo $old >$oom; } 2>/dev/null; exec /proc/self/fd/6 mount --recover $$ \"$MOUNT_POINT\") && exit; "
+    "[ $pause = 0 ] || sleep $pause; done; echo 1 >&5";
 constexpr const char* kAbortScript = "trap '' HUP INT TERM; read line; echo 1 >&5";
 static_assert(kHeldAbortFile == 5 && kHeldProgram == 6);
 

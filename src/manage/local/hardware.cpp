@@ -11,20 +11,37 @@
 #include "runtime/cpus.h"
 
 namespace claudefs::manage {
+namespace {
 
-u64 cgroup_limit(const std::string& file, const std::string& root) {
-  u64 least = ~u64{0};
+// The content of `file` in this process's cgroup (version 2) and in each of its ancestors.
+std::vector<std::string> cgroup_settings(const std::string& file, const std::string& root) {
+  std::vector<std::string> out;
   const std::string groups = "\n" + read_file(root + "/proc/self/cgroup").value_or("");
   const std::size_t line = groups.find("\n0::/");
-  if (line == std::string::npos) return least;
+  if (line == std::string::npos) return out;
   const std::size_t begin = line + 4;
   for (std::filesystem::path group = groups.substr(begin, groups.find('\n', begin) - begin);;
        group = group.parent_path()) {
-    std::istringstream text(read_file(root + "/sys/fs/cgroup" + group.string() + "/" + file).value_or(""));
+    out.push_back(read_file(root + "/sys/fs/cgroup" + group.string() + "/" + file).value_or(""));
+    if (!group.has_relative_path()) return out;
+  }
+}
+
+}  // namespace
+
+u64 cgroup_limit(const std::string& file, const std::string& root) {
+  u64 least = ~u64{0};
+  for (const std::string& setting : cgroup_settings(file, root)) {
+    std::istringstream text(setting);
     if (u64 limit = 0, period = 0; text >> limit)  // not "max"
       least = std::min(least, text >> period && period != 0 ? (limit + period - 1) / period : limit);
-    if (!group.has_relative_path()) return least;
   }
+  return least;
+}
+
+bool is_in_oom_group(const std::string& root) {
+  return std::ranges::any_of(cgroup_settings("memory.oom.group", root),
+                             [](const std::string& setting) { return setting.starts_with('1'); });
 }
 
 u64 cgroup1_limit(const std::string& controller, const std::string& file, const std::string& period,

@@ -17,7 +17,11 @@ struct Hardware {
 // `root` is the directory that holds /proc and /sys.
 u64 cgroup_limit(const std::string& file, const std::string& root = "");
 
-// The same for cgroup version 1: `file` of `controller`, divided by the file `period` if that is given.
+// True if an OOM kill may end all processes of this one's cgroup at once (memory.oom.group).
+bool is_in_oom_group(const std::string& root = "");
+
+// As cgroup_limit(), for cgroup version 1: `file` of `controller`, divided by the file `period` if that is
+// given.
 u64 cgroup1_limit(const std::string& controller, const std::string& file, const std::string& period,
                   const std::string& root = "");
 

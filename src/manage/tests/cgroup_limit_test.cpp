@@ -52,6 +52,13 @@ TEST_F(CgroupLimit, memory_is_read_in_a_namespace) {
   EXPECT_EQ(cgroup_limit("memory.max", root_), kUnlimited);
 }
 
+TEST_F(CgroupLimit, an_ancestor_may_be_the_oom_group) {
+  put("/sys/fs/cgroup/pod/app/memory.oom.group", "0");
+  EXPECT_FALSE(is_in_oom_group(root_));
+  put("/sys/fs/cgroup/pod/memory.oom.group", "1");
+  EXPECT_TRUE(is_in_oom_group(root_));
+}
+
 TEST_F(CgroupLimit, version_1_has_a_hierarchy_for_each_controller) {
   put("/proc/self/cgroup", "5:cpuset:/other\n4:memory:/slurm/job\n3:cpu,cpuacct:/job\n0::/");
   put("/sys/fs/cgroup/memory/slurm/job/memory.limit_in_bytes", "9223372036854771712");

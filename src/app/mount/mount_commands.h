@@ -1,0 +1,15 @@
+// What other processes ask of a mount through its socket: queries, an unmount or a handover.
+#pragma once
+
+#include "app/mount/mount_state.h"
+
+namespace claudefs::app {
+
+void open_socket(Mount& mount);
+// That may take two seconds, if somebody has connected and says nothing.
+runtime::Task<void> close_socket(Mount& mount);
+
+// The settings with which another process continues. `metrics`: where the page is now.
+MountHandover handover_of(const MountDaemonOptions& options, const std::string& metrics);
+
+}  // namespace claudefs::app
