@@ -137,6 +137,7 @@ class RecordStore {
   std::atomic<u64> last_order_ = 0;
   u64 transaction_ = 0;  // that the next commit() ends
   bool has_changes_ = false;
+  i64 new_count_ = 0;         // of the puts in this transaction
   runtime::ThreadLock lock_;  // for the next three, because other reactors may drop records at their end
   i64 net_count_ = 0;
   std::vector<std::byte*> erased_;

@@ -289,7 +289,7 @@ void HeldRows::forget_extents(InodeId file) { remove_all(Key(Table::extent).be64
 
 void HeldRows::clear() {
   rows_.clear();
-  entries_ = {};
+  entries_.clear();
   sorted_.clear();
   bytes_ = 0;
 }

@@ -34,8 +34,14 @@ std::size_t find_in_page(std::string_view page, u64 cookie) {
 
 }  // namespace
 
+PackedEntries::Pages::iterator PackedEntries::page_of(InodeId directory, u64 cookie) const {
+  const Pages::key_type key{directory, cookie};
+  if (!last_search_ || last_search_->first != key) last_search_ = {key, pages_.lower_bound(key)};
+  return last_search_->second;
+}
+
 std::optional<PackedEntries::Entry> PackedEntries::first_from(InodeId directory, u64 cookie) const {
-  auto page = pages_.lower_bound({directory, cookie});
+  auto page = page_of(directory, cookie);
   for (; page != pages_.end() && page->first.first == directory; ++page)
     if (const std::size_t at = find_in_page(page->second, cookie); at != page->second.size())
       return entry_at(page->second, at);
@@ -44,9 +50,10 @@ std::optional<PackedEntries::Entry> PackedEntries::first_from(InodeId directory,
 
 std::optional<std::string> PackedEntries::set(InodeId directory, u64 cookie,
                                               std::optional<std::string_view> value) {
-  auto page = pages_.lower_bound({directory, cookie});
+  auto page = page_of(directory, cookie);
   if (page == pages_.end() || page->first.first != directory) {
     page = pages_.emplace_hint(page, std::pair(directory, kLastCookie), "");
+    last_search_.reset();
     bytes_ += kPageCosts;
   }
   const std::string_view old = page->second;
@@ -75,6 +82,7 @@ void PackedEntries::store(Pages::iterator page, std::string content) {
   if (cut != 0) {
     pages_.emplace_hint(page, std::pair(page->first.first, entry_at(content, cut).cookie - 1),
                         content.substr(0, cut));
+    last_search_.reset();
     bytes_ += kPageCosts;
     content = content.substr(cut);
   }
@@ -84,11 +92,18 @@ void PackedEntries::store(Pages::iterator page, std::string content) {
 void PackedEntries::remove(Pages::iterator page) {
   bytes_ -= kPageCosts + page->second.size();
   pages_.erase(page);
+  last_search_.reset();
 }
 
 void PackedEntries::forget(InodeId directory) {
   auto page = pages_.lower_bound({directory, 0});
   while (page != pages_.end() && page->first.first == directory) remove(page++);
+}
+
+void PackedEntries::clear() {
+  pages_.clear();
+  last_search_.reset();
+  bytes_ = 0;
 }
 
 }  // namespace claudefs::meta

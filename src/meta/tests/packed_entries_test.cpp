@@ -28,6 +28,8 @@ TEST(PackedEntries, behave_as_a_map) {
       if (random() % 10 < (round / 2500 % 2 == 0 ? 9u : 1u))
         value = entries[cookie] = std::string(random() % (30 * seed), static_cast<char>(round));
       ASSERT_EQ(packed.set(directory, cookie, value), before ? std::optional(before.mapped()) : std::nullopt);
+      const auto again = packed.first_from(directory, cookie);  // it may reuse the search of set()
+      ASSERT_EQ(again && again->cookie == cookie ? std::optional(again->value) : std::nullopt, value);
     }
     for (const auto& [directory, entries] : model) {
       EXPECT_EQ(packed.first_from(directory, 0).has_value(), !entries.empty());

@@ -3,6 +3,7 @@
 
 #include <map>
 #include <optional>
+#include <unordered_map>
 
 #include "access/fuse/detail/directory_places.h"
 #include "runtime/env.h"
@@ -34,7 +35,10 @@ class DentryTable {
     Dentry dentry;
     ByInode::iterator index;
   };
-  std::map<Place, Row> rows_;
+  struct PlaceHash {
+    std::size_t operator()(const Place& place) const { return hash_of(place); }
+  };
+  std::unordered_map<Place, Row, PlaceHash> rows_;
   ByInode by_inode_;
 };
 

@@ -240,8 +240,7 @@ Record RecordStore::put(RecordKind kind, ByteSpan body, std::span<const Buffer> 
   append(out);
   store_last(slot_at(out.slot_).born, transaction_);
   has_changes_ = true;
-  const std::lock_guard lock(lock_);
-  ++net_count_;
+  ++new_count_;
   return out;
 }
 
@@ -277,6 +276,7 @@ void RecordStore::commit() {
   if (!has_changes_) return;
   const std::lock_guard lock(lock_);
   has_changes_ = false;
+  net_count_ += std::exchange(new_count_, 0);
   header().net_counts[transaction_ % 2] = net_count_;
   store_last(header().committed, transaction_++);
   for (std::byte* const block : erased_) {

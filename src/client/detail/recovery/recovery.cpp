@@ -170,6 +170,7 @@ HandleId Recovery::take_handle(CallId call, InodeId inode) {
 
 HandleId Recovery::end_call(CallId call) {
   state_.recorder.erase(RecordKind::result, call.value);
+  if (results_.empty() && handles_.empty()) return {};
   results_.erase(call);
   const auto unused = handles_.extract(call);
   return unused ? unused.mapped().first : HandleId{};

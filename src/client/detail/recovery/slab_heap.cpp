@@ -22,6 +22,18 @@ constexpr auto kBlockSizes = [] {
 static_assert(std::ranges::is_sorted(kBlockSizes));
 constexpr u16 kPools = 2 * (kBlockSizes.size() + 1);
 
+constexpr u8 size_class_of(std::size_t size) {
+  return static_cast<u8>(std::ranges::lower_bound(kBlockSizes, size) - kBlockSizes.begin());
+}
+
+// Nearly all records are small. Block sizes are multiples of 16.
+constexpr std::size_t kSmallBlock = 512;
+constexpr auto kSmallClasses = [] {
+  std::array<u8, kSmallBlock / 16 + 1> classes{};
+  for (std::size_t i = 0; i < classes.size(); ++i) classes[i] = size_class_of(16 * i);
+  return classes;
+}();
+
 SlabHeap::Use use_of(u16 pool) { return static_cast<SlabHeap::Use>(pool % 2); }
 
 // The process may die between any two stores, so the compiler must keep their order.
@@ -143,8 +155,8 @@ std::optional<u32> SlabHeap::take_slab(u16 pool) {
 }
 
 std::byte* SlabHeap::allocate(std::size_t size, Use use) {
-  const auto size_class = std::ranges::lower_bound(kBlockSizes, size) - kBlockSizes.begin();
-  if (size_class == std::ssize(kBlockSizes)) return nullptr;
+  const std::size_t size_class = size <= kSmallBlock ? kSmallClasses[(size + 15) / 16] : size_class_of(size);
+  if (size_class == kBlockSizes.size()) return nullptr;
   const auto pool = static_cast<u16>(2 * (size_class + 1) + static_cast<u16>(use));
   const std::size_t bytes = block_bytes(pool);
   std::unique_lock lock(lock_);
@@ -158,7 +170,7 @@ std::byte* SlabHeap::allocate(std::size_t size, Use use) {
   } else {
     slab.free.pop_back();
   }
-  if (++slab.used == kSlabBytes / bytes) close(*index);
+  if ((++slab.used + std::size_t{1}) * bytes > kSlabBytes) close(*index);
   const bool populates = bytes == kSlabBytes && !std::exchange(slab.is_populated, true);
   lock.unlock();
   // Linux fails a request if its copy into the block faults while this process is being killed.
