@@ -32,6 +32,13 @@ std::vector<u64> backup_numbers(const CopiesRecord& copies) {
   return all;
 }
 
+// The first of the backups that were begun since the last finished one.
+u64 first_unfinished(const CopiesRecord& copies) {
+  const std::vector<u64> finished = backup_numbers(copies);
+  const u64 last = finished.empty() ? 0 : std::ranges::max(finished);
+  return (generation_of(last) == generation_of(copies.begun) ? last : copies.begun) + 1;
+}
+
 // Only the operator gives backups up, by naming a new store. What a store answers never does.
 void abandon_before(CopiesRecord& copies, u64 number) {
   const auto end = std::ranges::lower_bound(copies.kept, number, {}, &KeptCopy::number);
@@ -180,6 +187,7 @@ Task<Result<void>> MetadataCopier::copy_all(CopiesRecord known) {
   known = co_await with_last(objects, std::move(known));
   if (claim) abandon_before(known, claim->first_backup);
   MetadataCopy before = co_await base(objects, known);
+  const u64 unfinished = first_unfinished(known);
   ++known.begun;
   co_await note(known, meta::hlc_of(parts_.env.wall_now()));
   const runtime::Instant began = parts_.env.now();
@@ -203,6 +211,11 @@ Task<Result<void>> MetadataCopier::copy_all(CopiesRecord known) {
   CFS_PROBE(node_metadata_copied, "all metadata are in the object store as they were at one moment");
   guard_->note_backup(copy);
   co_await note(known, std::nullopt);
+  // Uploads that were in flight may have arrived after with_last() removed them.
+  for (u64 number = unfinished; number < known.begun; ++number) {
+    co_await guard_->confirm_owner();
+    co_await remove_unfinished_copy(objects, number, parts_.service.shard_count());
+  }
   co_return co_await drop(objects, std::move(known)).result();
 }
 

@@ -100,35 +100,10 @@ void read_piece_ahead(const meta::ReadContext& state, const std::string& from) {
     return bytes < kAheadBytes;
   });
 }
+// Each scan has an end. Otherwise that of a removed row would pass all removed rows after it.
 void read_keys_ahead(const meta::ReadContext& state, const std::vector<std::string>& keys) {
   for (const std::string& key : keys)
-    state.scan({}, key, [](std::string_view, std::string_view) { return false; });
-}
-
-Task<Result<void>> write_all(runtime::Env* env, meta::ShardMachine* machine, meta::ShardCut* cut,
-                             PartWriter* out) {
-  for (std::string last;;) {
-    co_await machine->warm(meta::reads_by(read_piece_ahead, last));
-    const Buffer piece = co_await cut->all().next();
-    if (piece.empty()) co_return Result<void>();
-    last = (co_await meta::rows_in_piece(piece)).back().key;
-    co_await out->add(piece);
-    co_await env->executor().sleep(1ms);  // reading takes this thread's time
-  }
-}
-
-Task<Result<void>> write_changes(runtime::Env* env, meta::ShardMachine* machine, meta::ShardCut* cut,
-                                 std::vector<std::string_view> keys, PartWriter* out) {
-  for (std::size_t done = 0; done < keys.size(); done += kKeysAtOnce) {
-    const std::size_t count = std::min(kKeysAtOnce, keys.size() - done);
-    const std::span batch = std::span(keys).subspan(done, count);
-    co_await machine->warm(
-        meta::reads_by(read_keys_ahead, std::vector<std::string>(batch.begin(), batch.end())));
-    const meta::ChangedRows changed = co_await cut->read(batch);
-    co_await out->add(wire::encode(changed));
-    co_await env->executor().sleep(1ms);
-  }
-  co_return Result<void>();
+    state.scan(key, key, [](std::string_view, std::string_view) { return false; });
 }
 
 }  // namespace
@@ -266,9 +241,46 @@ void ShardCopier::remember_keys(ShardId shard, const ShardCopy& before, u64 copy
   }
 }
 
+// After a change of the leader, the coordinator never gets this job's result. Such jobs must end early: they
+// would delay the next backup's, which makes further changes during that backup more likely.
+Result<void> ShardCopier::check_wanted(ShardId shard, const JobPtr& job) const {
+  if (CFS_MUTANT(node_continues_abandoned_backup) && parts_.service.machine(shard) != nullptr) return {};
+  if (parts_.service.leads(shard) && jobs_.at(shard) == job) return {};
+  CFS_PROBE(node_backup_abandoned, "a leader stops writing a backup that cannot be finished");
+  return fail(Errc::conflict, fmt::format("shard {} has changed its leader", shard));
+}
+
+Task<Result<void>> ShardCopier::write_all(ShardId shard, JobPtr job, PartWriter* out) {
+  for (std::string last;;) {
+    co_await check_wanted(shard, job);
+    co_await parts_.service.machine(shard)->warm(meta::reads_by(read_piece_ahead, last));
+    const Buffer piece = co_await job->rows->all().next();
+    if (piece.empty()) co_return Result<void>();
+    last = (co_await meta::rows_in_piece(piece)).back().key;
+    co_await out->add(piece);
+    co_await parts_.env.executor().sleep(1ms);  // reading takes this thread's time
+  }
+}
+
+Task<Result<void>> ShardCopier::write_changes(ShardId shard, JobPtr job, std::vector<std::string_view> keys,
+                                              PartWriter* out) {
+  for (std::size_t done = 0; done < keys.size(); done += kKeysAtOnce) {
+    const std::size_t count = std::min(kKeysAtOnce, keys.size() - done);
+    const std::span batch = std::span(keys).subspan(done, count);
+    co_await check_wanted(shard, job);
+    co_await parts_.service.machine(shard)->warm(
+        meta::reads_by(read_keys_ahead, std::vector<std::string>(batch.begin(), batch.end())));
+    const meta::ChangedRows changed = co_await job->rows->read(batch);
+    co_await out->add(wire::encode(changed));
+    co_await parts_.env.executor().sleep(1ms);
+  }
+  co_return Result<void>();
+}
+
 Task<Result<void>> ShardCopier::write(ShardId shard, JobPtr job) {
   const std::shared_ptr<objects::ObjectStore> store = parts_.store();
   if (store == nullptr) co_return fail(Errc::unavailable, "there is no object store now");
+  co_await check_wanted(shard, job);
   meta::ShardCut& rows = *job->rows;
   job->reply.links = rows.links();
   job->reply.copy = job->order.before;
@@ -288,12 +300,13 @@ Task<Result<void>> ShardCopier::write(ShardId shard, JobPtr job) {
     CFS_PROBE(node_shard_changes_copied, "a copy has only what changed in a shard");
     std::vector<std::string_view> keys = co_await sort_keys(parts_.env, changed);
     remember_keys(shard, job->order.before, job->order.copy, keys);
-    co_await write_changes(&parts_.env, parts_.service.machine(shard), &rows, std::move(keys), &out);
+    co_await write_changes(shard, job, std::move(keys), &out);
   } else {
     parts.clear();
     increments_.erase(shard);
-    co_await write_all(&parts_.env, parts_.service.machine(shard), &rows, &out);
+    co_await write_all(shard, job, &out);
   }
+  co_await check_wanted(shard, job);
   co_await out.finish();
   if (CFS_MUTANT(node_copy_forgets_a_part) && parts.size() > 1) parts.pop_back();
   parts.push_back(out.part());

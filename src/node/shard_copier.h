@@ -15,6 +15,8 @@
 
 namespace claudefs::node {
 
+class PartWriter;
+
 // To a shard's leader: begin to copy it as it is at that moment, which must be in the future.
 struct BeginShardCopy {
   static constexpr u16 kKind = 0x01dc;
@@ -75,7 +77,11 @@ class ShardCopier {
   runtime::Task<Result<Buffer>> answer(ShardId shard, Buffer body);
   runtime::Task<Result<Buffer>> say_content(ShardId shard, Buffer body);
   runtime::Task<void> copy(ShardId shard, JobPtr job);
+  Result<void> check_wanted(ShardId shard, const JobPtr& job) const;
   runtime::Task<Result<void>> write(ShardId shard, JobPtr job);
+  runtime::Task<Result<void>> write_all(ShardId shard, JobPtr job, PartWriter* out);
+  runtime::Task<Result<void>> write_changes(ShardId shard, JobPtr job, std::vector<std::string_view> keys,
+                                            PartWriter* out);
   // The keys of the increments that this node has written, by backup. With them it merges increments without
   // reading the store.
   using IncrementKeys = std::map<u64, std::shared_ptr<const std::string>>;

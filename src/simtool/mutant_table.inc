@@ -327,6 +327,7 @@
 {"nlm_unwanted_lock_stays", "nlm: a lock that nobody waits for any more stays"},
 {"node_answers_without_partitions", "node: the reply to a keep-alive does not wait for the other reactors"},
 {"node_backup_unverified", "node: backups build on objects that are lost"},
+{"node_continues_abandoned_backup", "node: a leader finishes its part of a backup that has failed"},
 {"node_copy_forgets_a_part", "node: a copy names the newest changes of a shard, not those before"},
 {"node_copy_takes_shared_objects", "node: a copy that goes takes along objects that others name"},
 {"node_disk_is_its_own", "node: what others take of its disks does not count"},

@@ -94,6 +94,7 @@ constexpr UnitTest kUnitTests[] = {
     {"data_restore_drops_uploads", "test_simulator", "Backup.HoldsWhatWasSynced*", true},
     {"data_backup_skips_deleted", "test_simulator", "Backup.HoldsWhatWasSynced*", true},
     {"node_ignores_takeover", "test_simulator", "Backup.ARestoreRefusesOrFences*", true},
+    {"node_continues_abandoned_backup", "test_simulator", "Backup.AbandonedOnes*", true},
     {"node_backup_unverified", "test_node", "MetadataCopierTest.ReplacesALostPart", true},
     {"node_copy_forgets_a_part", "test_node", "MetadataCopierTest.GoesOnFromTheLastOneThatIsWhole", true},
     {"node_merge_drops_rows", "test_node", "MetadataCopierTest.MergesIncrements*", true},

@@ -1,5 +1,5 @@
 """An hour of mixed churn on twelve nodes in six racks, with sixteen mounts, snapshots, quotas, the tier, gateways and
-faults: all content compares equal, and memory, descriptors, metadata and stored bytes level off.
+faults: all content compares equal, backups finish, and memory, descriptors, metadata and stored bytes level off.
 
 --quick runs for two minutes, which is too short to judge the curves.
 """
@@ -20,6 +20,7 @@ from test_racks import label
 
 SCENARIO = {"area": "soak", "limit": 5400, "gate": False}
 RACKS, MOUNTS, NAMES, SAMPLES, SNAPSHOTS_KEPT = "aabbccddeeff", 16, 24, 40, 3
+BACKUP_AGE_MAX = 900  # seconds; each change of a leader restarts a backup
 GROWTH_MAX = 1.15  # from the third quarter of the run to the last
 
 
@@ -131,8 +132,15 @@ class Soak:
                 pages = sum(int(Path(f"/proc/{pid}/statm").read_text().split()[1]) for pid in pids)
                 row[f"{group} MiB"] = pages * os.sysconf("SC_PAGE_SIZE") / 2**20
                 row[f"{group} fds"] = sum(len(os.listdir(f"/proc/{pid}/fd")) for pid in pids)
-            row["metadata MiB"] = sum(pg.node_metrics(node)["claudefs_metadata_bytes"] for node in nodes) / 2**20
+            metrics = [pg.node_metrics(node) for node in nodes]
+            row["metadata MiB"] = sum(each["claudefs_metadata_bytes"] for each in metrics) / 2**20
+            row["backup age s"] = max(each.get("claudefs_backup_age_seconds", 0) for each in metrics)
             row["stored MiB"] = pg.status()["space"]["stored"] / 2**20
+        if not self.samples:
+            note("  ".join(row))
+        note("  ".join(f"{value:{len(name)}.0f}" for name, value in row.items()))
+        age = row.pop("backup age s")
+        check(age < BACKUP_AGE_MAX, f"the newest complete backup is {age:.0f} s old")
         self.samples.append(row)
 
     def run(self, seconds):
@@ -156,9 +164,6 @@ class Soak:
         ended.set()
         for thread in threads:
             thread.join()
-        note("  ".join(self.samples[0]) if self.samples else "no samples")
-        for row in self.samples:
-            note("  ".join(f"{value:{len(name)}.0f}" for name, value in row.items()))
         check(not failures, "\n".join(failures))
 
     def still_growing(self):

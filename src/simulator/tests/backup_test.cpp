@@ -93,6 +93,39 @@ TEST(Backup, StaysIncrementalThroughElectionsAndRestarts) {
   for (int n = 0; n < 36; ++n) EXPECT_TRUE(rows.contains(fmt::format("<{}>", n))) << n;
 }
 
+// Each new leader of shard 0 begins a backup, and an upload takes longer than a leader stays.
+TEST(Backup, AbandonedOnesLeaveNeitherWorkNorObjects) {
+  BackedUp rig(1, 3);
+  const auto call = [&](auto op) {
+    return sim::run(rig.world, *rig.cluster.servers().front()->machine,
+                    rig.first().service().call_op(ShardId{0}, std::move(op)))
+        .value();
+  };
+  const auto newest = [&] { return call(node::AskCopies()).value().copies.kept.back().number; };
+  rig.cluster.store()->set_bandwidth(200);
+  for (int n = 0; n < 1500; ++n) ASSERT_TRUE(call(meta::Create{meta::kRootInode, fmt::format("<{}>", n)}));
+  for (int change = 0; change < 60; ++change) {
+    for (const auto& server : rig.cluster.servers()) {
+      if (!server->node->service().leads(ShardId{0})) continue;
+      const NodeId next{static_cast<u16>(server->node->options().self.value % 3 + 1)};
+      (void)sim::run(rig.world, *server->machine, server->node->raft().transfer_leadership(ShardId{0}, next));
+      break;
+    }
+    rig.world.run_for(8s);
+  }
+  const u64 begun = call(node::AskCopies()).value().copies.begun;
+  ASSERT_GT(begun, newest() + 20);
+  const u64 last_finished = newest();
+  rig.world.run_for(7min);  // an upload takes three, and one may be in flight
+  EXPECT_GE(newest(), begun);
+  rig.cluster.store()->set_bandwidth(200'000'000);
+  rig.world.run_for(2min);
+  for (u64 number = last_finished + 1; number < begun; ++number)
+    EXPECT_FALSE(rig.cluster.store()->objects().contains(
+        node::name_of(rig.cluster.spec().id, {number, ShardId{0}, 0})))
+        << number;
+}
+
 TEST(Backup, ARestoreRefusesOrFencesTheRunningOriginal) {
   BackedUp rig(1, 1);
   BackupWriter writer(rig.cluster, "checkpoint", true);
