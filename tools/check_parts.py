@@ -166,6 +166,9 @@ FULL = [
         "tools/build tsan $NINJA_FLAGS claudefs"
         ' && tests/cluster/with-tsan --strict "$@" consistency --steps calm,shrinking,followed_log,protocols,faults'
         ' && tests/cluster/with-tsan --strict "$@" parallel concurrency failover',
+        # These steps send SIGSEGV themselves.
+        'TSAN_OPTIONS=handle_segv=0 tests/cluster/with-tsan --strict "$@" survival'
+        " --steps open_state,shared_file,four_reactors,consistency,lifecycle",
     ], needs=["setup"]),
     Part("fuzz", "the fuzz target of every parser", ["tools/fuzz $((SEARCH_SECONDS / 6))"], needs=["setup"]),
     Part("tidy-all", "clang-tidy on all sources", ["tools/tidy --all"], needs=["build"]),
