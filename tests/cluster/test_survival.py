@@ -31,7 +31,7 @@ from snapshot_tools import snapshot
 from test_consistency import Run
 
 SCENARIO = {"area": "client", "limit": 900,
-            "gate": ["open_state", "shared_file", "workloads", "lifecycle", "repeated_crashes"]}
+            "gate": ["open_state", "shared_file", "workloads", "lifecycle", "after_its_watchdog", "repeated_crashes"]}
 
 MIB = 1 << 20
 WORKLOADS = (wl_apps.git, wl_apps.sqlite, wl_apps.tar, exercisers.fsx, exercisers.exactly_once)
@@ -461,6 +461,18 @@ def lifecycle(pg, _):
     closed.verify(pg.mount)
 
 
+def after_its_watchdog(pg, _):
+    """The process dies as soon as a new watchdog has replaced a killed one."""
+    mount = Mount(pg, "rewatched")
+    closed = Unsynced(mount, "rewatched")
+    for _ in range(40):
+        closed.write(1)
+        mount.kill_watchdog()
+        mount.restart()
+    closed.verify(mount.path, pg.mount)
+    mount.unmount()
+
+
 def during_handover(pg, _):
     """The old process dies when the new one has its state."""
     mount = Mount(pg, "during-handover")
@@ -614,8 +626,8 @@ def on_debian_12(*_):
 
 
 NEED_RESEND = (open_state, shared_file, workloads, four_reactors, synchronous_names, consistency, lifecycle,
-               during_handover, from_release, short_outage, long_outage, expired_session, out_of_memory,
-               group_oom_kill, oversized_cache, crashing_request, repeated_crashes)
+               after_its_watchdog, during_handover, from_release, short_outage, long_outage, expired_session,
+               out_of_memory, group_oom_kill, oversized_cache, crashing_request, repeated_crashes)
 ON_ANY_KERNEL = (with_failover, over_io_uring, without_resend, failed_restarts, group_oom_kill_in_lab, on_debian_12)
 
 

@@ -436,7 +436,7 @@ Result<cluster::ClusterSpec> spec_after_crash(const std::string& file, const std
 // This process goes on with a mount whose process has died.
 Result<void> recover(const MountFlags& given) {
   MountDaemonOptions daemon;
-  TRY_ASSIGN(daemon.recovery, MountRecovery::succeed(std::atoi(given.source.c_str()), given.mount_point));
+  TRY_ASSIGN(daemon.recovery, MountRecovery::succeed(given.source, given.mount_point));
   if (daemon.recovery == nullptr) return {};
   const SavedMount& saved = daemon.recovery->saved();
   const auto outside = [&](const std::string& path) {

@@ -14,8 +14,9 @@ namespace claudefs::app {
 // What the processes of one mount tell their successors.
 struct MountLife {
   std::atomic<pid_t> process;
-  std::atomic<pid_t> watchdog;  // the only one whose successor may continue
-  std::atomic<int> fault;       // the signal with which `process` has crashed; 0: none
+  std::atomic<u64> watchdogs;  // counts them
+  std::atomic<u64> watchdog;   // the number of the only one whose successor may continue
+  std::atomic<int> fault;      // the signal with which `process` has crashed; 0: none
   std::atomic<u64> restarts;
   std::atomic<u32> failed_restarts, crashes;  // both in a row
 };

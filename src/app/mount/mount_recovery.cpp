@@ -86,7 +86,7 @@ std::shared_ptr<MountRecovery> MountRecovery::create(std::string why_off) {
   return out;
 }
 
-Result<std::shared_ptr<MountRecovery>> MountRecovery::succeed(pid_t watchdog,
+Result<std::shared_ptr<MountRecovery>> MountRecovery::succeed(const std::string& caller,
                                                               const std::string& mount_point) {
   auto out = std::make_shared<MountRecovery>();
   // All before anything else is opened, because a number may be unused.
@@ -97,7 +97,10 @@ Result<std::shared_ptr<MountRecovery>> MountRecovery::succeed(pid_t watchdog,
   TRY_ASSIGN(out->memory_, MountMemory::open(inherited_descriptor(kHeldMemory)));
   ::close(kHeldProgram);
   MountLife& life = out->memory_->life();
-  if (life.watchdog != watchdog) return nullptr;
+  pid_t watchdog = 0;
+  char colon = 0;
+  u64 number = 0;
+  if (!(std::istringstream(caller) >> watchdog >> colon >> number) || life.watchdog != number) return nullptr;
   restore_process_name();
   wait_for_threads(life.process);
   life.process = ::getpid();
@@ -231,9 +234,9 @@ void MountRecovery::poll(const access::fuse::SessionStats& session) {
 }
 
 bool MountRecovery::can_oom_kill_watchdog() const {
-  if (!memory_ || !manage::is_in_oom_group()) return false;
+  if (!memory_ || !watchdog_ || !manage::is_in_oom_group()) return false;
   int adjustment = 0;
-  std::ifstream(fmt::format("/proc/{}/oom_score_adj", memory_->life().watchdog.load())) >> adjustment;
+  std::ifstream(fmt::format("/proc/{}/oom_score_adj", watchdog_->pid())) >> adjustment;
   return adjustment != -1000;
 }
 

@@ -45,8 +45,10 @@ class MountRecovery {
 
   // For a new mount, or one that is handed over. `why_off`: empty unless the user wants no recovery.
   static std::shared_ptr<MountRecovery> create(std::string why_off);
-  // In the process that the watchdog has started. Null: another watchdog has replaced that one.
-  static Result<std::shared_ptr<MountRecovery>> succeed(pid_t watchdog, const std::string& mount_point);
+  // In the process that the watchdog has started. `caller` is its PID:NUMBER. Null: another watchdog has
+  // replaced that one.
+  static Result<std::shared_ptr<MountRecovery>> succeed(const std::string& caller,
+                                                        const std::string& mount_point);
   ~MountRecovery();
 
   std::shared_ptr<client::RecordStore> records(unsigned site) const;  // null if recovery is off

@@ -32,7 +32,8 @@ constexpr int kSpawnAgainMilliseconds = 200;
 constexpr const char* kRestartScript =
     "trap '' HUP INT TERM; oom=/proc/self/oom_score_adj; { read old <$oom; echo -1000 >$oom; } 2>/dev/null; "
     "read line; for pause in 0 0 0 0 0 0 1 1 2 4; do "
-    "({ echo $old >$oom; } 2>/dev/null; exec /proc/self/fd/6 mount --recover $$ \"$MOUNT_POINT\") && exit; "
+    "({ echo $old >$oom; } 2>/dev/null; exec /proc/self/fd/6 mount --recover $$:$WATCHDOG \"$MOUNT_POINT\") "
+    "&& exit; "
     "[ $pause = 0 ] || sleep $pause; done; echo 1 >&5";
 constexpr const char* kAbortScript = "trap '' HUP INT TERM; read line; echo 1 >&5";
 static_assert(kHeldAbortFile == 5 && kHeldProgram == 6);
@@ -70,11 +71,12 @@ bool holds_loaded_library(std::string_view directory) {
 
 // Neither the shell nor a successor may search the mount, which nobody serves then. A search path can lead
 // there through a symbolic link, so only the directories in use remain. The settings are in the records.
-std::vector<std::string> successor_environment(const std::string& mount_point) {
-  std::vector<std::string> out{"MOUNT_POINT=" + mount_point};
+std::vector<std::string> successor_environment(const std::string& mount_point, u64 watchdog) {
+  std::vector<std::string> out{"MOUNT_POINT=" + mount_point, fmt::format("WATCHDOG={}", watchdog)};
   for (char** each = environ; *each != nullptr; ++each) {
     const std::string_view variable = *each, name = variable.substr(0, variable.find('=') + 1);
-    if (name == "MOUNT_POINT=" || name == "CLAUDEFS_CONFIG=" || name == "PATH=") continue;
+    if (name == "MOUNT_POINT=" || name == "WATCHDOG=" || name == "CLAUDEFS_CONFIG=" || name == "PATH=")
+      continue;
     std::vector<std::string_view> kept;
     for (const auto part : std::views::split(variable.substr(name.size()), ':')) {
       const std::string_view value(part);
@@ -91,7 +93,7 @@ struct Shell {
   int input = -1;  // the shell acts when this is closed
 };
 
-Result<Shell> start_shell(const MountWatchdog::Held& held) {
+Result<Shell> start_shell(const MountWatchdog::Held& held, u64 number) {
   int ends[2];
   if (::pipe2(ends, O_CLOEXEC) != 0) return fail_errno(errno, "make a pipe");
   posix_spawn_file_actions_t files;
@@ -106,7 +108,7 @@ Result<Shell> start_shell(const MountWatchdog::Held& held) {
   const char* arguments[] = {"sh", "-c", held.memory ? kRestartScript : kAbortScript, "fuse-watchdog",
                              nullptr};
   std::vector<std::string> environment;
-  if (held.memory) environment = successor_environment(held.mount_point);
+  if (held.memory) environment = successor_environment(held.mount_point, number);
   std::vector<char*> variables(environment.size() + 1);
   std::ranges::transform(environment, variables.begin(), [](std::string& each) { return each.data(); });
   Shell shell{.input = ends[1]};
@@ -119,7 +121,6 @@ Result<Shell> start_shell(const MountWatchdog::Held& held) {
     ::close(ends[1]);
     return fail_errno(error, "start /bin/sh");
   }
-  if (held.memory) held.memory->life().watchdog = shell.pid;
   return shell;
 }
 
@@ -172,16 +173,20 @@ void MountWatchdog::watch(const Held& held, int program, std::promise<Result<voi
   const Result<void> kept = keep_only({held.keeps_standard_error ? STDERR_FILENO : -1, held.device,
                                        held.memory ? held.memory->descriptor() : -1, held.abort_file, program,
                                        held.mount_namespace, stop_});
-  Result<Shell> shell = kept ? start_shell(held) : fail(kept.error());
+  // A shell that replaces a killed one has the same number, so it is valid from its first moment.
+  const u64 number = held.memory ? ++held.memory->life().watchdogs : 0;
+  Result<Shell> shell = kept ? start_shell(held, number) : fail(kept.error());
   if (!shell) return started.set_value(fail(shell.error()));
+  if (held.memory) held.memory->life().watchdog = number;
+  pid_ = shell->pid;
   started.set_value({});
   for (;;) {
     std::array<pollfd, 2> events{{{kStopDescriptor, POLLIN, 0}, {shell ? shell->input : -1, 0, 0}}};
     if (::poll(events.data(), events.size(), shell ? -1 : kSpawnAgainMilliseconds) < 0) continue;
     if (shell) end_shell(*shell);
     if (events[0].revents != 0) break;
-    shell = start_shell(held);
-    if (shell) ++replaced_;
+    shell = start_shell(held, number);
+    if (shell) pid_ = shell->pid, ++replaced_;
   }
   (void)::close_range(0, ~0U, 0);  // before the join, since the connection may end with these
 }

@@ -39,11 +39,13 @@ class MountWatchdog {
   static Result<std::unique_ptr<MountWatchdog>> start(Held held);
   ~MountWatchdog();  // ends the shell, and leaves the connection alone
 
+  pid_t pid() const { return pid_; }
   u64 replaced() const { return replaced_; }  // how often its shell was killed
 
  private:
   void watch(const Held& held, int program, std::promise<Result<void>> started);
 
+  std::atomic<pid_t> pid_ = 0;
   int stop_ = -1;  // an eventfd
   std::atomic<u64> replaced_ = 0;
   std::thread thread_;
