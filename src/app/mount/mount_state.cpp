@@ -12,6 +12,7 @@
 #include "app/process/transport.h"
 #include "base/log.h"
 #include "manage/core/cluster_access.h"
+#include "manage/core/enrolment.h"
 
 namespace claudefs::app {
 namespace {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/probe.h"
 #include "client/detail/state.h"
 
 namespace claudefs::client {
