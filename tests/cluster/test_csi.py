@@ -11,7 +11,7 @@ from pathlib import Path
 
 from csi_driver import MIB, PASSWORD, Driver, Refused, capability, make_account, mount_count, need_driver, refused
 from gateway import Gateway, light_load
-from lib import Failure, Playground, call, check, claudefs, kill_mount, must, noise, note, wait_for
+from lib import Failure, Playground, call, check, claudefs, kill_mount, must, noise, note, processes_of, wait_for
 
 SCENARIO = {"area": "kubernetes", "limit": 500, "gate": True}
 DATA = noise("csi", MIB)
@@ -417,7 +417,8 @@ def unstage_in_outage(lab, claim):
         except Refused as error:
             check(mount_count(claim.staging) == 1, f"a mount with pending writes is gone: {error}")
     eventually(claim.unstage, "UNAVAILABLE")
-    check(lab.node.mount_pid(claim.id) is None, "the mount process outlives unstaging")
+    # Between its exit and its end, a process has no command line.
+    check(lab.node.mount_pid(claim.id) not in processes_of(str(claim.staging)), "the mount process outlives unstaging")
     claim.detach()
 
 

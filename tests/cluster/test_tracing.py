@@ -48,9 +48,10 @@ def command(pg: Playground) -> None:
     creates = {span["spanId"] for span in spans if span["name"] == "create"}
     shared = [creates & {link["spanId"] for link in span["links"]} for span in spans if span["name"] == "commit"]
     check(len(creates) == 100 and max(map(len, shared)) > 1, "no commit links to several creates")
-    done = call([claudefs(), "trace", "sh", "-c", 'echo "$@"; cat "$0"',
+    # `trace` looks its arguments up, so the kernel may know that "$0" is absent.
+    done = call([claudefs(), "trace", "sh", "-c", 'echo "$@"; cat "$0"c',
                  f"{pg.mount}/a\nb", "[x,y]", "--json", "--", "du"])
-    check((done.code, done.out) == (1, "[x,y] --json -- du\n") and "lookup a?b" in done.err, done.out + done.err)
+    check((done.code, done.out) == (1, "[x,y] --json -- du\n") and "lookup a?bc" in done.err, done.out + done.err)
     reader, writer = os.pipe()
     os.close(reader)
     with open(writer, "wb") as closed:
