@@ -211,12 +211,18 @@ Task<Result<void>> MetadataCopier::copy_all(CopiesRecord known) {
   CFS_PROBE(node_metadata_copied, "all metadata are in the object store as they were at one moment");
   guard_->note_backup(copy);
   co_await note(known, std::nullopt);
-  // Uploads that were in flight may have arrived after with_last() removed them.
-  for (u64 number = unfinished; number < known.begun; ++number) {
+  const Result<void> removed = co_await remove_late_uploads(objects, unfinished, known.begun).result();
+  co_await drop(objects, std::move(known));
+  co_return removed;
+}
+
+// Uploads of failed backups may have arrived after with_last() removed the others.
+Task<Result<void>> MetadataCopier::remove_late_uploads(CopyStore objects, u64 first, u64 end) {
+  for (u64 number = first; number < end; ++number) {
     co_await guard_->confirm_owner();
     co_await remove_unfinished_copy(objects, number, parts_.service.shard_count());
   }
-  co_return co_await drop(objects, std::move(known)).result();
+  co_return Result<void>();
 }
 
 Task<Result<void>> MetadataCopier::drop(CopyStore objects, CopiesRecord known) {

@@ -59,6 +59,7 @@ class MetadataCopier {
   runtime::Task<Result<void>> note(CopiesRecord copies, std::optional<meta::Hlc> begins);
   runtime::Task<Result<CopiesRecord>> with_last(CopyStore objects, CopiesRecord known);
   runtime::Task<Result<void>> copy_all(CopiesRecord known);
+  runtime::Task<Result<void>> remove_late_uploads(CopyStore objects, u64 first, u64 end);
   runtime::Task<Result<void>> drop(CopyStore objects, CopiesRecord known);
   runtime::Task<Result<MetadataCopy>> base(CopyStore objects, CopiesRecord known);
   runtime::Task<Result<MetadataCopy>> gather(CopyStore objects, u64 number, MetadataCopy before);
