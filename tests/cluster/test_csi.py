@@ -419,6 +419,7 @@ def unstage_in_outage(lab, claim):
     eventually(claim.unstage, "UNAVAILABLE")
     # Between its exit and its end, a process has no command line.
     check(lab.node.mount_pid(claim.id) not in processes_of(str(claim.staging)), "the mount process outlives unstaging")
+    wait_for(lambda: lab.node.mount_pid(claim.id) is None, 10, "the end of the mount process")
     claim.detach()
 
 

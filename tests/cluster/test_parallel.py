@@ -115,7 +115,7 @@ def check_pinned(pid, cpus):
             name, own = (thread / "comm").read_text().strip(), os.sched_getaffinity(int(thread.name))
             if thread.name == str(pid) or name.startswith("reactor-"):
                 check(len(own) == 1 and own <= cpus, f"reactor {name} runs on CPUs {own} of {cpus}")
-            elif "TSAN_OPTIONS" not in os.environ:  # ThreadSanitizer replaces the default attributes of threads
+            else:
                 check(own <= cpus if name.startswith("iou-") else own == cpus, f"{name} runs on CPUs {own} of {cpus}")
 
 
