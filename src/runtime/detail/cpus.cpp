@@ -189,3 +189,25 @@ void place_reactor(unsigned index, unsigned reactors) {
 }
 
 }  // namespace claudefs::runtime
+
+#ifdef __has_feature
+#if __has_feature(thread_sanitizer)
+// ThreadSanitizer's pthread_create ignores the default attributes, and with them the affinity of
+// confine_process().
+extern "C" int intercepted_pthread_create(pthread_t*, const pthread_attr_t*, void* (*)(void*),
+                                          void*) __asm__("__interceptor_pthread_create");
+
+// The sanitizer may call this while it starts, so it is not instrumented.
+extern "C" [[clang::disable_sanitizer_instrumentation]] int pthread_create(pthread_t* thread,
+                                                                           const pthread_attr_t* attributes,
+                                                                           void* (*run)(void*),
+                                                                           void* argument) {
+  if (attributes != nullptr) return intercepted_pthread_create(thread, attributes, run, argument);
+  pthread_attr_t defaults;
+  if (const int status = ::pthread_getattr_default_np(&defaults)) return status;
+  const int status = intercepted_pthread_create(thread, &defaults, run, argument);
+  ::pthread_attr_destroy(&defaults);
+  return status;
+}
+#endif
+#endif
