@@ -16,8 +16,9 @@ RELEASES = {"CLAUDEFS_OLDER": "bd36922", "CLAUDEFS_PREVIOUS": "5d779f28", "CLAUD
 LINT_BASELINE = "5d779f28"  # files that are older get no clang-tidy in the gate
 # What each area's scenarios need besides the executable.
 CLUSTER_AREAS: dict[str, list[str]] = {
-    "client": ["lab"], "nodes": [], "disks": [], "space": [], "nfs": ["lab"], "store": [], "admin": ["browser", "lab"],
-    "smb": ["lab", "samba"], "sites": [], "soak": [], "kubernetes": ["kubernetes-setup"], "slurm": ["slurm-setup"],
+    "client": ["lab", "client-setup"], "nodes": [], "disks": ["lab"], "space": [], "nfs": ["lab"], "store": [],
+    "admin": ["browser", "lab"], "smb": ["lab", "samba"], "sites": [], "soak": [], "kubernetes": ["kubernetes-setup"],
+    "slurm": ["slurm-setup"],
 }
 
 SIM = "build/sim/bin/claudefs-sim"
@@ -105,6 +106,10 @@ FULL = [
     Part("lab", "install QEMU and build the guest images", [
         '"$CLAUDEFS_LAB" setup',
         'LAB_KERNEL=6.1 "$CLAUDEFS_LAB" setup || [ $? = 3 ]',  # only Debian 12 has it
+    ], needs=["setup"]),
+    Part("client-setup", "install s3fs, and build the unit tests that run in a guest", [
+        "CONDA_DIRECTORY=build/s3fs tools/setup s3fs",
+        "tools/build sim $NINJA_FLAGS test_net",
     ], needs=["setup"]),
     Part("browser", "install Chromium", ["tools/setup browser"], needs=["setup"]),
     Part("kubernetes-setup", "install Kubernetes, and package the CSI driver", [

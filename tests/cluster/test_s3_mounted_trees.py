@@ -57,7 +57,7 @@ def edit(tree: Path) -> None:
 
 def round_trip(cluster: S3Cluster, name: str, client) -> None:
     if name == "s3fs" and not S3FS.exists():
-        raise Skip(f"s3fs is not installed: run micromamba create -p {S3FS} -c conda-forge s3fs")
+        raise Skip("there is no s3fs: install micromamba, then run ./check client-setup")
     if name in ("rclone", "s5cmd") and not (PROGRAMS / name).exists():
         raise Skip(f"{name} is not installed: run tools/setup")
     written, uploaded = name + "-written", name + "-uploaded"  # the second has the client's own metadata

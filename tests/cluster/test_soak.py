@@ -11,7 +11,7 @@ import threading
 import time
 from pathlib import Path
 
-from lib import Playground, check, must, noise, note
+from lib import Playground, check, must, noise, note, wait_for
 from s3_gateways import S3Gateway
 from snapshot_tools import admin, snapshot
 from stores import Store
@@ -20,6 +20,7 @@ from test_racks import label
 
 SCENARIO = {"area": "soak", "limit": 5400, "gate": False}
 RACKS, MOUNTS, NAMES, SAMPLES, SNAPSHOTS_KEPT = "aabbccddeeff", 16, 24, 40, 3
+BACKUP_AGE = "claudefs_backup_age_seconds"
 BACKUP_AGE_MAX = 900  # seconds; each change of a leader restarts a backup
 GROWTH_MAX = 1.15  # from the third quarter of the run to the last
 
@@ -121,6 +122,11 @@ class Soak:
             for node in nodes:
                 self.pg.start(node)
 
+    def backup_ages(self):
+        """Only the leader of shard 0 reports it, so the list is empty during an election."""
+        metrics = [self.pg.node_metrics(node) for node in range(1, self.pg.nodes + 1)]
+        return [each[BACKUP_AGE] for each in metrics if BACKUP_AGE in each]
+
     def sample(self):
         pg, nodes = self.pg, range(1, self.pg.nodes + 1)
         with self.nodes_lock:
@@ -134,7 +140,7 @@ class Soak:
                 row[f"{group} fds"] = sum(len(os.listdir(f"/proc/{pid}/fd")) for pid in pids)
             metrics = [pg.node_metrics(node) for node in nodes]
             row["metadata MiB"] = sum(each["claudefs_metadata_bytes"] for each in metrics) / 2**20
-            row["backup age s"] = max(each.get("claudefs_backup_age_seconds", 0) for each in metrics)
+            row["backup age s"] = max(wait_for(self.backup_ages, 120, "a leader that reports the backup's age"))
             row["stored MiB"] = pg.status()["space"]["stored"] / 2**20
         if not self.samples:
             note("  ".join(row))
