@@ -132,7 +132,7 @@ class Node:
                 "device_writes": int(smart["host_write_commands"]),
                 "block_layer_bytes": kernel[6] * 512, "flushes": kernel[15]}
 
-    def write_and_kill(self) -> dict[str, int]:
+    def write_and_kill(self, zoned: bool = False) -> dict[str, int]:
         """Returns how the counters of device and kernel grew during the first file."""
         self.mount()
         before = self.counters()
@@ -141,8 +141,9 @@ class Node:
         note(f"{FILE_MIB} MiB: {grown}")
         check(grown["device_bytes"] >= (FILE_MIB - 1) * MIB, "the device did not get the bytes")
         check(grown["block_layer_bytes"] < MIB, "the block layer carried the strips")
-        check(metrics(METRICS)["claudefs_io_reactor_disk_bytes_total"] >= (FILE_MIB - 1) * MIB,
-              "the I/O reactors did not submit the strips")
+        if not zoned:  # the main reactor submits zone appends: docs/architecture/strip-io.md
+            check(metrics(METRICS)["claudefs_io_reactor_disk_bytes_total"] >= (FILE_MIB - 1) * MIB,
+                  "the I/O reactors did not submit the strips")
         written = metric("written_bytes_total")
         writer = subprocess.Popen(self.fio("second", "--rate=,1m"), stdout=subprocess.DEVNULL)
         wait_for(lambda: metric("written_bytes_total") > written + MIB, 60, "the second file", 0.05)
@@ -230,7 +231,7 @@ def zones(node: Node) -> None:
     node.run(f"blkzone reset {node.block}")
     node.start()
     node.uses("nvme_passthrough", "zns")
-    node.write_and_kill()
+    node.write_and_kill(zoned=True)
     kept = {}
     while metric("zone_resets_total") == 0 or metric("written_bytes_total", "rewritten") == 0:
         check(len(kept) < 40, "no zone is cleaned")

@@ -4,6 +4,7 @@
 #include <sys/ioctl.h>
 
 #include <algorithm>
+#include <bit>
 
 #include <fmt/format.h>
 
@@ -82,20 +83,23 @@ Task<Result<u64>> send_nvme(DevicePtr device, nvme_uring_cmd command, std::vecto
   command.addr = reinterpret_cast<u64>(data.data());
   command.data_len = static_cast<u32>(data.size());
   auto operation = device->loop.submit([&](io_uring_sqe* sqe) {
-    sqe->opcode = IORING_OP_URING_CMD;
-    sqe->fd = device->probe.character.get();
+    // This clears what the entry's last use has left.
+    io_uring_prep_rw(IORING_OP_URING_CMD, sqe, device->probe.character.get(), nullptr, 0, 0);
     sqe->cmd_op = data.empty() ? NVME_URING_CMD_IO : NVME_URING_CMD_IO_VEC;
     std::memcpy(reinterpret_cast<std::byte*>(sqe) + offsetof(io_uring_sqe, cmd), &command, sizeof command);
   });
   const int status = co_await operation;
   if (status == 0) co_return operation.device_result;
-  if (device->common->status) device->update([](DeviceStatus& all) { ++all.passthrough_errors; });
   std::string why = status < 0 ? std::strerror(-status) : fmt::format("status {:#x}", status);
   if (status == -EACCES)
     why +=
         "; without CAP_SYS_ADMIN, Linux allows only the commands that `nvme effects-log` lists for the drive";
-  co_return fail(Errc::io_error,
-                 fmt::format("NVMe command {:#04x} on {}: {}", command.opcode, device->path, why));
+  why = fmt::format("NVMe command {:#04x} on {}: {}", command.opcode, device->path, why);
+  u64 errors = 0;
+  if (device->common->status) device->update([&](DeviceStatus& all) { errors = ++all.passthrough_errors; });
+  if (std::has_single_bit(errors))  // so that a bad drive does not flood the log
+    log::warn("runtime", "an NVMe command failed", {log::kv("error", why), log::kv("failures", errors)});
+  co_return fail(Errc::io_error, std::move(why));
 }
 
 // False: repeat the transfer through the block layer, which has retries and path failover.
