@@ -163,8 +163,9 @@ Task<Result<void>> check_logs(runtime::Env& env, const Options& options) {
   const LogDamage damage = co_await find_log_damage(env, options);
   if (!damage.any() || CFS_MUTANT(node_hides_log_damage)) co_return Result<void>();
   co_return fail(Errc::corrupt,
-                 fmt::format("{}, and no other node has a copy. Nothing was changed. Restore the cluster "
-                             "from its backup; or, to give up the lost changes, copy this node's directories "
+                 fmt::format("{}, and no other node has a copy. Nothing was changed. After a disk error, "
+                             "mount its file system again first. Otherwise restore the cluster from its "
+                             "backup; or, to give up the lost changes, copy this node's directories "
                              "and run `claudefs server --accept-data-loss` once with the same options",
                              describe_damage(damage, options.directories)));
 }

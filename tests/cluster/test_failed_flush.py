@@ -8,7 +8,7 @@ import shutil
 import signal
 import threading
 
-from lib import IS_ROOT, Playground, Skip, call, check, must, noise, wait_for
+from lib import IS_ROOT, Failure, Playground, Skip, call, check, must, noise, wait_for
 
 SCENARIO = {"area": "disks", "limit": 120, "gate": False}
 
@@ -60,11 +60,30 @@ def server_log(pg):
         return f.read()
 
 
+def restart(pg, disk):
+    """On some kernels, ext4 cannot read the blocks of a failed write until it is mounted again.
+
+    Returns the server's log up to that refusal."""
+    said = ""
+    try:
+        pg.start(1)
+    except Failure:
+        said = server_log(pg)
+        check("could not be read" in said and "mount its file system again" in said, f"no advice: {said[-600:]}")
+        disk.lose_page_cache()
+        pg.start(1)
+    return said
+
+
 def run(context):
     if not IS_ROOT or not shutil.which("filefrag"):
         raise Skip("needs root and e2fsprogs")
     disk = FailingDisk(context.work)
-    pg = Playground(disk.path, nodes=1, size="300MiB").up()
+    pg = Playground(context.work, nodes=1, size="300MiB").up()
+    pg.wait_level()
+    pg.kill(1)
+    os.symlink(shutil.move(pg.data(1), disk.path), pg.data(1))
+    pg.start(1)
     os.mkdir(os.path.join(pg.mount, "d"))
     write(pg, "before", 20)
     sync(pg)
@@ -77,7 +96,7 @@ def run(context):
     if pg.node_pid(1):
         pg.kill(1)
     disk.recover()
-    pg.start(1)
+    refusal = restart(pg, disk)
     write(pg, "after", 20)
     sync(pg)
     pg.kill_everything()
@@ -89,7 +108,7 @@ def run(context):
     for name in names:
         with open(os.path.join(pg.mount, "d", name), "rb") as f:
             check(f.read() == noise(name, 8000), "the file %s reads otherwise than it was synced" % name)
-    damage = [line for line in server_log(pg).splitlines() if "damaged" in line]
+    damage = [line for line in server_log(pg).removeprefix(refusal).splitlines() if "damaged" in line]
     check(not damage, "the server has relied on records that were not on its disk: %s" % damage)
     pg.fsck()
     pg.destroy()
