@@ -48,12 +48,12 @@ linked() {
   dd if=/dev/urandom of=/mnt/warm bs=1M count=3 conv=fsync status=none || die "a write failed"
   exceeds links 0
 }
-checked() {  # an emulated TLS handshake can outlast the command's connect timeout
-  local said
-  said=$(claudefs fsck 10.77.0.1:7700 2>&1) && return
-  [[ $said = *"no node gave the cluster map"* ]] || die "$said"
-  return 1
+connected() {  # an emulated TLS handshake can outlast the command's connect timeout
+  code=0
+  said=$(claudefs "$@" 2>&1) || code=$?
+  [[ $said != *"no node gave the cluster map"* ]]
 }
+status_has() { await connected status && grep "$1" <<<"$said"; }
 stream() {
   fio --name="$1" --size="$2"M --directory=/mnt --rw=write --bs=1M --fsync=2 --end_fsync=1 --verify=crc32c --thread \
     --randseed="${#1}" --verify_state_save=0 --max-jobs=2 --clocksource=clock_gettime --output=/dev/null "${@:3}"
@@ -93,7 +93,7 @@ client() {
   ip -6 rule add pref 5 iif eth0 ipproto udp blackhole
   stream cut 4
   exceeds fallbacks_total "$before" || die "no call fell back to TCP"
-  claudefs status | grep "fell back to TCP" || die "status does not name the fallback"
+  status_has "fell back to TCP" || die "status does not name the fallback"
   ip -6 rule delete pref 5
   await linked
   stream counted "$mebibytes" --verify_only
@@ -103,9 +103,10 @@ client() {
   attach /lab/bin/setpriv --bounding-set=-ipc_lock
   stream cut 4 --verify_only
   [ "$(grep -c "memlock limit is 8192 KiB" "$log")" = 1 ] || die "not exactly one line names the memlock limit"
-  claudefs status | grep "a mount on 10.77.0.2 .* memlock" || die "status does not name the memlock limit"
+  status_has "a mount on 10.77.0.2 .* memlock" || die "status does not name the memlock limit"
   claudefs umount /mnt
-  await checked
+  await connected fsck 10.77.0.1:7700
+  ((code == 0)) || die "$said"
 }
 
 if [ "$role" = server ]; then server; else client; fi

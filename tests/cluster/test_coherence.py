@@ -662,7 +662,8 @@ def run(context):
     step("open_listing", open_listing, mounts)
     step("listed_after_move", listed_after_move, mounts, context.pick(30, 100, 1000))
     step("mapped", mapped, mounts)
-    step("appends", appends, mounts, 200, context.pick(8, 30, 200))
+    logs = context.pick(8, 30, 200)
+    step("appends", appends, mounts, 200, logs, limit=15 * logs)
     step("shared_writers", shared_writers, mounts, context.pick(40, 100, 1000))
     step("times", times, mounts)
     if not only or "many_processes" in only:

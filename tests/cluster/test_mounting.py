@@ -10,7 +10,7 @@ import time
 
 from bad_cluster import one_line
 from lib import (IS_ROOT, Playground, Skip, call, check, children_of, claudefs, clean_environment, free_ports, living,
-                 must, read_page, state_of, tail, wait_for)
+                 must, read_page, state_of, stop_process, tail, wait_for)
 
 SCENARIO = {"area": "client", "limit": 120, "gate": ["again_at_once", "fstab", "ordinary_user", "busy", "metrics", "queues"]}
 
@@ -253,6 +253,7 @@ class Mounting:
             raise Skip("needs root, for a descriptor of another process")
         where = self.pg.mount_again("hanging", options="recovery=off")
         pid = self.pid_of("hanging")
+        stop_process(pid)  # or it would replace its watchdog
         for watchdog in children_of(pid):
             os.kill(watchdog, signal.SIGKILL)
         device = next(int(n) for n in os.listdir("/proc/%d/fd" % pid) if os.readlink("/proc/%d/fd/%s" % (pid, n)) == "/dev/fuse")
