@@ -10,6 +10,7 @@
 #include "cluster/links.h"
 #include "cluster/shard_call.h"
 #include "net/client_reactors.h"
+#include "net/foreign_peer.h"
 #include "runtime/backoff.h"
 #include "runtime/owner.h"
 
@@ -30,6 +31,7 @@ constexpr Duration kTransferTimeMax = 6s;
 struct Attempts {
   std::set<NodeId> asked;  // in this round; a round ends when there is nobody left to ask
   std::multiset<NodeId> timed_out;
+  std::set<NodeId> foreign;  // their certificates are of another cluster
   runtime::Backoff backoff{5ms, 500ms, 150};
   bool maybe_applied = false;
   Error last{Errc::unavailable, "nobody was asked"};
@@ -108,6 +110,10 @@ class RouterImpl final : public Router {
       const Duration limit = std::min(timeout_of(request, node, attempts), deadline - began);
       Result<net::Reply> raw =
           co_await partition.call(address_of(node), ShardRequest::kMethod, request, {}, limit).result();
+      if (!raw && raw.error().code == Errc::access_denied && net::is_foreign_peer(raw.error())) {
+        if (!note_foreign(shard, node, raw.error(), attempts)) co_return fail(raw.error());
+        continue;
+      }
       if (!raw) {
         // A node that is too old, or whose address another cluster has now, is as good as away: others have
         // the shard, too.
@@ -202,6 +208,16 @@ class RouterImpl final : public Router {
     health_.bad(node, began, env_.now());
   }
 
+  // A few such nodes are as good as away. Returns false for a majority: then this client's credentials are
+  // out of date, which its callers must hear at once. So the node does not become a suspect either.
+  bool note_foreign(ShardId shard, NodeId node, const Error& error, Attempts& attempts) {
+    attempts.last = error;
+    attempts.asked.insert(node);
+    attempts.foreign.insert(node);
+    if (leaders_[shard.value] == node) leaders_[shard.value] = {};
+    return 2 * attempts.foreign.size() <= map_.shards[shard.value].replicas.size();
+  }
+
   void note_not_leader(ShardId shard, NodeId node, NodeId hint, Attempts& attempts) {
     attempts.asked.insert(node);
     if (leaders_[shard.value] == node) leaders_[shard.value] = {};
@@ -254,6 +270,8 @@ class RouterImpl final : public Router {
     Error last{Errc::unavailable, "no address of any node is known"};
     std::string tried;
     std::vector<std::string> addresses = sources();
+    const bool knows_cluster = options_.knows_cluster || shard_count() != 0;
+    std::size_t foreign = 0;
     for (std::size_t i = 0; i < addresses.size(); ++i) {
       const std::string address = addresses[i];
       auto reply = co_await net::call(client_, address, GetMap{}, kMapTimeout).result();
@@ -264,8 +282,11 @@ class RouterImpl final : public Router {
       }
       Result<void> taken = reply ? adopt(std::move(reply->message)) : fail(std::move(reply.error()));
       if (taken) co_return taken;
+      // Another cluster may have reused a few of the addresses.
+      if (knows_cluster && net::is_foreign_peer(taken.error()) && 2 * ++foreign <= addresses.size())
+        taken = fail(Errc::unavailable, taken.error().text);
       // At the first contact a refusal says more than silence: the cluster file belongs to another cluster. A
-      // client that knows the cluster already just waits for it.
+      // client that has a map already just waits for it.
       const bool refused = shard_count() == 0 && !is_retryable(last.code);
       if (!refused || !is_retryable(taken.error().code)) last = std::move(taken.error());
       tried += (tried.empty() ? "" : ", ") + address;

@@ -65,6 +65,7 @@ struct RouterOptions {
   runtime::Duration attempt_timeout{2'000'000'000};
   // Then the call fails with Errc::timed_out, naming the shard.
   runtime::Duration give_up_after{60'000'000'000};
+  bool knows_cluster = false;  // an earlier process has reached it with these seeds and credentials
 };
 
 // Finds a shard's leader and follows its hints. Repeats what may be repeated (with the same RequestId), with

@@ -46,7 +46,8 @@ struct FakeNode {
 };
 
 struct Rig {
-  explicit Rig(u64 seed, u16 size = 3) : world(seed) {
+  using Tls = net::Identity::Tls;
+  explicit Rig(u64 seed, u16 size = 3, Tls with = Tls::off) : world(seed), tls(with) {
     spec.id[0] = std::byte{7};
     spec.name = "test";
     spec.secret = "00";
@@ -66,7 +67,9 @@ struct Rig {
     client.reset();
     nodes.clear();
   }
-  net::Identity identity(NodeId node) const { return {spec.id, node, spec.secret}; }
+  net::Identity identity(NodeId node) const {
+    return {.cluster = spec.id, .node = node, .secret = spec.secret, .tls = tls};
+  }
   static std::string name_of(u16 i) { return std::string(1, static_cast<char>('a' + i - 1)); }
   void start(u16 i) { nodes[i] = std::make_unique<FakeNode>(*this, world.node(name_of(i)), NodeId{i}); }
   void crash(u16 i) {
@@ -75,6 +78,7 @@ struct Rig {
   }
 
   sim::World world;
+  Tls tls;
   ClusterSpec spec;
   std::map<u16, store::MemoryKv> disks;
   RouterOptions options;
@@ -432,6 +436,43 @@ TEST(Router, NamesAnotherClusterThoughOthersAreSilent) {
   ASSERT_TRUE(out.has_value());
   EXPECT_EQ(out->error().code, Errc::wrong_cluster);
   EXPECT_NE(out->error().text.find("process of 07"), std::string::npos) << out->error().text;
+}
+
+void reuse_address(Rig& rig, u16 node) {
+  rig.crash(node);
+  rig.world.node(Rig::name_of(node)).restart();
+  const std::string secret = std::exchange(rig.spec.secret, "ff");
+  rig.start(node);
+  rig.spec.secret = secret;
+  rig.world.run_for(1s);  // the old connections end
+}
+
+TEST(Router, AvoidsAnAddressThatAnotherClusterHasReused) {
+  Rig rig(1, 3, Rig::Tls::required);
+  ASSERT_TRUE(put(rig, 1));
+  reuse_address(rig, 1);
+  rig.leader = rig.hinted = 2;
+  const auto reply = put(rig, 2);
+  ASSERT_TRUE(reply) << reply.error().to_string();
+  EXPECT_EQ(reply->by, 2);
+  reuse_address(rig, 2);
+  reuse_address(rig, 3);
+  EXPECT_EQ(put(rig, 3).error().code, Errc::access_denied);
+}
+
+TEST(Router, WaitsForAKnownClusterUnlessMostAddressesAreForeign) {
+  Rig rig(1, 3, Rig::Tls::required);
+  rig.options.knows_cluster = true;
+  const std::unique_ptr<Router> router =
+      Router::create(*rig.client_node, *rig.client, {"a:7400", "b:7400", "c:7400"}, rig.options);
+  const auto refresh = [&] { return sim::run(rig.world, *rig.client_node, router->refresh())->error().code; };
+  reuse_address(rig, 1);
+  reuse_address(rig, 2);
+  rig.crash(3);
+  EXPECT_EQ(refresh(), Errc::access_denied);
+  rig.crash(2);
+  rig.world.run_for(10s);  // connections remember a refusal
+  EXPECT_EQ(refresh(), Errc::unavailable);
 }
 
 // This happens in the middle of an upgrade.

@@ -7,6 +7,7 @@
 #include <cstring>
 
 #include "base/hex.h"
+#include "net/foreign_peer.h"
 
 namespace claudefs::net::detail {
 
@@ -106,8 +107,8 @@ std::string refusal(long verdict, SSL* tls, WallTime now) {
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
-      return "its certificate is not of this cluster; both must have the same cluster file, or that machine "
-             "must be enrolled here";
+      return fmt::format("{}; both must have the same cluster file, or that machine must be enrolled here",
+                         kForeignCertificate);
     default:
       return fmt::format("its certificate does not hold: {}", X509_verify_cert_error_string(verdict));
   }
