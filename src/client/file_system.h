@@ -116,6 +116,7 @@ class FileSystem {
   // after set_kernel(). It waits until that process's changes are durable:
   // docs/architecture/crash-recovery.md.
   bool is_recovering() const;
+  bool is_refused() const;  // the last node that answered does not admit this client
   Task<void> recover(std::vector<InodeId> kernel_has);
   // With Options::records, a protocol serves a call in this order: earlier_call() if the call was resent, the
   // verbs, fail_call() after an error that is reported only once, commit_records(), the reply, end_call().

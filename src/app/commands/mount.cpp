@@ -217,15 +217,19 @@ Result<void> add_failover(const MountFlags& options, const MountSettings& settin
   return keep_to_rights(failover.spec, out);
 }
 
+std::vector<std::string> with_addresses_of(const cluster::ClusterSpec& spec, std::vector<std::string> seeds) {
+  for (const std::string& address : addresses_of(spec))
+    if (std::ranges::count(seeds, address) == 0) seeds.push_back(address);
+  return seeds;
+}
+
 Result<MountDaemonOptions> daemon_options(const MountFlags& options, const MountSettings& settings) {
   MountDaemonOptions out;
   TRY_ASSIGN(const MountSource source, parse_mount_source(options.source));
   TRY_ASSIGN(out.spec, load_cluster_file(options.cluster));
   out.cluster_file = absolute_path(options.cluster);
-  out.seeds = {source.address};
+  out.seeds = with_addresses_of(out.spec, {source.address});
   out.volume = source.volume;
-  for (const std::string& address : addresses_of(out.spec))
-    if (address != source.address) out.seeds.push_back(address);
   const MountBudget budget = mount_budget(probe_hardware());
   const auto memory = [](std::string_view option, const std::string& text, u64 otherwise) -> Result<u64> {
     return text.empty() ? otherwise : parse_memory(option, text, kMemoryLeast);
@@ -376,7 +380,7 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
 Result<void> serve_taken(MountFlags options, MountDaemonOptions daemon, TakenMount taken) {
   MountHandover& from = taken.handover;
   options.cluster = daemon.cluster_file = from.cluster_file;
-  daemon.seeds = from.seeds;
+  daemon.seeds = with_addresses_of(daemon.spec, from.seeds);
   // The old process goes on after 30 s.
   daemon.connect_within = std::chrono::seconds(std::min(options.timeout_seconds, 20u));
   daemon.volume = from.volume;

@@ -15,7 +15,7 @@ namespace {
 using namespace std::chrono_literals;
 
 runtime::Task<Result<MountHandover>> prepare_handover(Mount& mount, std::string metrics) {
-  MountHandover out = handover_of(mount.options, metrics);
+  MountHandover out = handover_of(mount, metrics);
   out.birth = mount.client->rpc().birth();
   out.allows_idmap = mount.session->stats().allows_idmap;
   co_await mount.client->files().flush_all();  // so that programs wait for little
@@ -162,10 +162,11 @@ void answer_while_connecting(const AskedMount& asked) {
 
 }  // namespace
 
-MountHandover handover_of(const MountDaemonOptions& options, const std::string& metrics) {
+MountHandover handover_of(const Mount& mount, const std::string& metrics) {
+  const MountDaemonOptions& options = mount.options;
   MountHandover out;
   out.cluster_file = options.cluster_file;
-  out.seeds = options.seeds;
+  out.seeds = node_addresses(mount);
   out.volume = options.volume;
   out.mount_point = options.mount.mount_point;
   out.metrics = options.metrics;

@@ -10,6 +10,6 @@ void open_socket(Mount& mount);
 runtime::Task<void> close_socket(Mount& mount);
 
 // The settings with which another process continues. `metrics`: where the page is now.
-MountHandover handover_of(const MountDaemonOptions& options, const std::string& metrics);
+MountHandover handover_of(const Mount& mount, const std::string& metrics);
 
 }  // namespace claudefs::app

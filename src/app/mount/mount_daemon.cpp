@@ -197,6 +197,10 @@ runtime::Task<void> wait_for_socket(Mount* mount) {
 runtime::Task<void> poll_recovery(Mount& mount) {
   for (;;) {
     mount.recovery->poll(mount.session->stats());
+    if (!mount.client->files().is_recovering())
+      save_node_addresses(mount);  // it commits, which must not happen before recover()
+    else if (mount.client->files().is_refused())
+      mount.recovery->note_refusal();
     co_await mount.reactor.env().executor().sleep(mount.recovery->is_settled() ? 1s : 10ms);
   }
 }

@@ -190,6 +190,17 @@ void MountRecovery::abort_connection() {
     watchdog_.reset();
 }
 
+void MountRecovery::note_refusal() {
+  constexpr auto kAbortRefusedAfter = 30s, kRefusalGapMax = 10s;
+  const auto now = std::chrono::steady_clock::now();
+  if (now - std::exchange(last_refusal_, now) > kRefusalGapMax) first_refusal_ = now;
+  if (now - first_refusal_ < kAbortRefusedAfter || std::exchange(has_given_up_, true)) return;
+  log::error("mount",
+             "the cluster refuses the mount's new process, so the mount ends: check this client's rights "
+             "and release, unmount, and mount again");
+  abort_connection();
+}
+
 Result<int> MountRecovery::take_device() {
   if (has_given_up_) return fail(Errc::io_error, "its restarts have failed repeatedly");
   pollfd device{.fd = device_, .events = 0, .revents = 0};

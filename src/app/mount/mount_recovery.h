@@ -71,6 +71,10 @@ class MountRecovery {
   runtime::Duration isolate_for() const;  // SessionOptions::isolate_for
   void note_progress();                   // this restart has not failed
 
+  // Aborts the connection if nodes refuse this process for long. Programs would get errors from any other
+  // mount.
+  void note_refusal();
+
   // Call it ten times a second while `is_settled()` is false, and then once a second.
   void poll(const access::fuse::SessionStats& session);
   bool is_settled() const { return is_settled_; }
@@ -91,6 +95,7 @@ class MountRecovery {
   int last_signal_ = 0;
   u64 watchdogs_replaced_ = 0;
   std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
+  std::chrono::steady_clock::time_point first_refusal_, last_refusal_;  // of the latest series
   runtime::Duration pause_{};
 };
 

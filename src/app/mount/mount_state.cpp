@@ -33,6 +33,17 @@ Result<net::Credentials> issue_for_page(const MountDaemonOptions& options) {
       .issue_for_hosts({address.substr(0, address.rfind(':')), host_name(), "localhost"});
 }
 
+// With --failover, the current client may be that of the second site.
+bool is_at_first_site(const Mount& mount) {
+  return mount.client->files().options().records == mount.recovery->records(0);
+}
+
+void save_settings(Mount& mount, SavedMount saved) {
+  mount.recovery->save(std::move(saved));
+  mount.client->files().commit_records();
+  if (const auto records = mount.recovery->records(0); records && !is_at_first_site(mount)) records->commit();
+}
+
 }  // namespace
 
 client::ClusterMount::Settings settings_of(const Mount& mount) {
@@ -40,6 +51,7 @@ client::ClusterMount::Settings settings_of(const Mount& mount) {
   client::ClusterMount::Settings out;
   out.identity = identity_of(options.spec, NodeId{});
   out.seeds = options.seeds;
+  out.routing.knows_cluster = options.taken.has_value();
   out.connect_within = options.connect_within;
   out.patience = kForever;
   out.chunks.cache_bytes = options.cache_bytes;
@@ -102,7 +114,7 @@ MetricsPage::Parts metrics_parts(Mount& mount) {
 
 void start_watchdog(Mount& mount) {
   const MountDaemonOptions& options = mount.options;
-  SavedMount saved{.settings = handover_of(options, mount.metrics.address()),
+  SavedMount saved{.settings = handover_of(mount, mount.metrics.address()),
                    .number = mount.device,
                    .spec = cluster::format_spec(options.spec),
                    .logs_to_standard_error = options.logs_to_standard_error};
@@ -110,14 +122,26 @@ void start_watchdog(Mount& mount) {
     saved.failover_spec = cluster::format_spec(options.failover->spec);
     saved.failover_file = options.failover->cluster_file;
   }
-  // With --failover, the current client may be that of the second site.
-  const bool is_first_site = mount.client->files().options().records == mount.recovery->records(0);
-  if (is_first_site) saved.settings.birth = mount.client->rpc().birth();
+  if (is_at_first_site(mount)) saved.settings.birth = mount.client->rpc().birth();
   saved.settings.allows_idmap = options.session.allow_idmap;
-  mount.recovery->save(std::move(saved));
-  mount.client->files().commit_records();
-  if (const auto records = mount.recovery->records(0); records && !is_first_site) records->commit();
+  save_settings(mount, std::move(saved));
   mount.recovery->guard(mount.fuse, options.mount.mount_namespace);
+}
+
+std::vector<std::string> node_addresses(const Mount& mount) {
+  if (const auto& saved = mount.recovery->saved().settings.seeds; !is_at_first_site(mount))
+    return saved.empty() ? mount.options.seeds : saved;
+  std::vector<std::string> out;
+  for (const cluster::NodeView& node : mount.client->router().map().nodes) out.push_back(node.address);
+  return out;
+}
+
+void save_node_addresses(Mount& mount) {
+  std::vector<std::string> addresses = node_addresses(mount);
+  if (addresses == mount.recovery->saved().settings.seeds) return;
+  SavedMount saved = mount.recovery->saved();
+  saved.settings.seeds = std::move(addresses);
+  save_settings(mount, std::move(saved));
 }
 
 bool is_mounted(const Mount& mount) {

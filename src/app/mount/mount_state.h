@@ -73,6 +73,9 @@ client::ClusterMount::Settings standby_settings_of(const Mount& mount);
 void set_mount_patience(Mount& mount, runtime::Duration patience);
 MountRecovery::Status recovery_status(const Mount& mount);
 void start_watchdog(Mount& mount);
+// Of the first site, as they are now: the nodes that the mount began with may all have been replaced.
+std::vector<std::string> node_addresses(const Mount& mount);
+void save_node_addresses(Mount& mount);  // for a successor
 
 // False as soon as the kernel has unmounted it. The next mount may then have the same number.
 bool is_mounted(const Mount& mount);

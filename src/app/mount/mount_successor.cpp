@@ -40,17 +40,15 @@ runtime::Task<void> report_own_restart(Mount& mount, client::ClusterMount* clien
 runtime::Task<void> reconnect(Mount& mount, client::ClusterMount* client,
                               runtime::Promised<Result<void>>* done, std::string* last_error) {
   runtime::Env& env = mount.reactor.env();
-  const runtime::Instant began = env.now();
   for (;;) {
     Result<void> started = co_await client->start().result();
     const Errc code = started ? Errc::ok : started.error().code;
+    if (code == Errc::access_denied || code == Errc::wrong_version) mount.recovery->note_refusal();
     if (started || code == Errc::wrong_cluster || code == Errc::not_found || code == Errc::stale) {
       done->set(std::move(started));
       co_return;
     }
     *last_error = started.error().to_string();
-    // Programs would get errors from a mount that nodes refuse, too.
-    if (code == Errc::access_denied && env.now() - began > 30s) mount.recovery->abort_connection();
     co_await env.executor().sleep(200ms);
   }
 }

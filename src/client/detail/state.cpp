@@ -38,8 +38,9 @@ State::State(FileSystem::Parts parts, Options given)
       replayer(
           common, session, names,
           {std::bind_front(&State::report_conflict, this), std::bind_front(&State::report_lost_locks, this),
-           [this](InodeId file) {
-             if (scope.accepting()) scope.spawn(drop_stale_pages(file));
+           [this](InodeId inode) {
+             const FilePtr file = files.find(inode);
+             if (file != nullptr && scope.accepting()) scope.spawn(drop_stale_pages(distrust_pages(file)));
            },
            [this](SessionId ended, std::vector<ShardId> shards) {
              return lease_session.leave(ended, std::move(shards));
@@ -95,13 +96,17 @@ void State::report_lost_locks(InodeId file) {
     handle.conflicted |= handle.file->name && is_companion(*handle.file->name, *locked->name);
 }
 
-// Only a replay makes recovery directories, so the dirty pages cost another session.
-Task<void> State::drop_stale_pages(InodeId inode) {
-  const FilePtr file = files.find(inode);
-  if (file == nullptr) co_return;
+FilePtr State::distrust_pages(FilePtr file) {
   ++file->dropping_pages;
-  co_await kernel.files().invalidate(inode);
+  recorder.file_changed(file->id());
+  return file;
+}
+
+// Only a replay makes recovery directories, so the dirty pages cost another session.
+Task<void> State::drop_stale_pages(FilePtr file) {
+  co_await kernel.files().invalidate(file->id());
   --file->dropping_pages;
+  recorder.file_changed(file->id());
   if (!file->stale_pages.empty()) (void)co_await session.wait_to_retry(session.id(), session.expired_error());
   files.drop_if_idle(file);
 }

@@ -33,6 +33,9 @@ class State {
   HandleId open_handle(const Inode& inode, OpenFlags flags);  // a repeated call gets its earlier one
   void pin_snapshot_id(InodeId id);
   void note_removed(const Inode& directory);
+  // From the first call until the second has ended, the kernel's dirty pages are kept for recovery.
+  FilePtr distrust_pages(FilePtr file);
+  Task<void> drop_stale_pages(FilePtr file);
   void start_background_work();
 
   Task<Result<void>> flush_files();  // returns the first error
@@ -89,7 +92,6 @@ class State {
   void start_replay(SessionId expired);
   void report_conflict(InodeId inode, const Error& error);
   void report_lost_locks(InodeId file);
-  Task<void> drop_stale_pages(InodeId inode);
   void volume_ended();
   void drop_leases();
   void lose(const std::vector<InodeId>& inodes);

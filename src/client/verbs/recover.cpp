@@ -5,6 +5,8 @@ namespace claudefs::client {
 
 bool FileSystem::is_recovering() const { return state_->recovery.is_under_way(); }
 
+bool FileSystem::is_refused() const { return state_->session.refusal().has_value(); }
+
 // On the file system's scope, because its caller may end first.
 Task<void> FileSystem::recover(std::vector<InodeId> kernel_has) {
   const auto done = std::make_shared<runtime::Event>(state_->env.executor());

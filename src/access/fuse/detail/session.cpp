@@ -20,8 +20,10 @@ constexpr runtime::Duration kLookForKilledEvery = std::chrono::milliseconds(500)
 
 constexpr runtime::Duration kInterruptAgainAfter = std::chrono::milliseconds(1);
 
-bool may_be_given_up(u32 opcode) {
-  switch (opcode) {
+bool may_be_given_up(const Request& request) {
+  switch (request.opcode()) {
+    case FUSE_WRITE:  // the pages may be of any program, and the thread that writes them back of a dead mount
+      return (request.as<fuse_write_in>().write_flags & FUSE_WRITE_CACHE) == 0;
     case FUSE_RELEASE:
     case FUSE_RELEASEDIR:
     case FUSE_FORGET:
@@ -180,8 +182,7 @@ Task<void> Session::initialise(Request request) {
 }
 
 Task<void> Session::serve(Request request, Buffer packet) {
-  Pending pending{env_.now(), request.header.pid, may_be_given_up(request.opcode()), false,
-                  std::move(packet)};
+  Pending pending{env_.now(), request.header.pid, may_be_given_up(request), false, std::move(packet)};
   const u64 unique = request.header.unique;
   struct Registration {
     Session& session;

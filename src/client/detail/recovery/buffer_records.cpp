@@ -108,9 +108,10 @@ BufferRecords::Loaded BufferRecords::load(RecordStore& store, meta::Time now, Re
     out.push_back(std::make_shared<Record>(std::move(found.record)));
     if (kind == RecordKind::file) {
       SavedFile file = body_of<SavedFile>(found);
-      // A second one is from after a replay took the buffer, and adds at most stale pages.
+      // A second one is from after a replay took the buffer, and differs only in its stale pages.
       const auto [first, is_first] = loaded.files.try_emplace(file.inode, file);
       first->second.has_stale_pages |= file.has_stale_pages;
+      first->second.is_dropping_pages = file.is_dropping_pages;
     } else if (kind == RecordKind::write) {
       const SavedWrite write = body_of<SavedWrite>(found);
       PendingBuffer& buffer = loaded.buffers[write.inode];

@@ -161,6 +161,7 @@ void Recovery::load_pending() {
       open->attributes.data_version = file.basis.data_version;
       open->attributes.uid = file.basis.owner.uid;
       open->attributes.gid = file.basis.owner.gid;
+      if (file.is_dropping_pages) dropping_pages_.push_back(state_.distrust_pages(open));
     }
   }
   for (const auto& [inode, file] : state_.files.all())

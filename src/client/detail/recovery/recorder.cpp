@@ -204,6 +204,7 @@ void Recorder::record_file(InodeId inode) {
       .appended_from = file->dirty.appended_from(),
       .attribute_changes = file->changes.list,
       .has_stale_pages = !file->stale_pages.empty(),
+      .is_dropping_pages = file->dropping_pages != 0,
       .is_removed = file->is_closed_and_unlinked() || (file->handles == 0 && !file->removal.expired())};
   if (has_flushing) {
     const BufferRequest& request = file->write_back.request;

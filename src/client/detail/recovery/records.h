@@ -51,12 +51,12 @@ struct SavedFile {
   meta::Time written_at, changed_at;
   std::optional<u64> appended_from, request_appends_from;  // the first is without the request under way
   std::vector<meta::SetAttributes> attribute_changes;
-  bool has_stale_pages = false, is_removed = false;
+  bool has_stale_pages = false, is_dropping_pages = false, is_removed = false;
   std::optional<Handover::Name> name = {};
   static auto fields(auto& self) {
     return field_list(self.inode, self.basis, self.written_at, self.changed_at, self.appended_from,
                       self.request_appends_from, self.attribute_changes, self.has_stale_pages,
-                      self.is_removed, self.name);
+                      self.is_dropping_pages, self.is_removed, self.name);
   }
 };
 

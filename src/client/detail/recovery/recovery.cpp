@@ -72,6 +72,9 @@ Task<void> Recovery::run(std::vector<InodeId> kernel_has) {
   co_await state_.lease_session.first_answer();
   is_under_way_ = false;
   if (!state_.scope.accepting()) co_return;
+  // Not earlier, because the kernel writes the dirty pages back first, and requests have waited until now.
+  for (FilePtr& file : std::exchange(dropping_pages_, {}))
+    state_.scope.spawn(state_.drop_stale_pages(std::move(file)));
   state_.purge_guard.tell_all();
   state_.scope.spawn(expire_results());
 }

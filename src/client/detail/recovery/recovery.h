@@ -60,6 +60,7 @@ class Recovery {
   bool is_under_way_ = false;
   Replayer::Inherited inherited_;
   std::list<InFlight> in_flight_;
+  std::vector<std::shared_ptr<OpenFile>> dropping_pages_;  // the dead process had not finished that
   runtime::Condition resolved_;
   std::map<CallId, EarlierResult> results_;
   std::map<CallId, std::pair<HandleId, InodeId>> handles_;  // by the call that opened them
