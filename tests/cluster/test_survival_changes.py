@@ -16,6 +16,7 @@ from test_grow import start
 
 SCENARIO = {"area": "client", "limit": 900, "gate": ["stale_mappings"]}
 
+PAGE = 4096
 # Dirties a mapping of each file. After a line of input, it syncs them and prints each error's number.
 MAPPER = """
 import mmap, os, sys
@@ -89,11 +90,16 @@ def stale_mappings(pg):
     check(not overwritten, f"stale pages overwrote {len(overwritten)} files of another client")
     check(errors == [errno.EIO] * len(names), f"not each sync reports the conflict: {errors}")
 
-    def kept():
-        return sum(path.read_bytes().count(b"M") for path in Path(pg.mount).glob("lost+found-*/files/**/*")
-                   if path.is_file())
+    def all_kept():
+        """The pages of a file may be in several directories, and twice if the process died while it kept them."""
+        kept = set()
+        for path in Path(pg.mount).glob("lost+found-*/files/mapped-*"):
+            content = path.read_bytes()
+            kept |= {(path.name, at) for at in range(0, size, PAGE) if content[at:at + PAGE] == b"M" * PAGE}
+        check(len(kept) == len(names) * size // PAGE, f"only {len(kept)} pages are kept")
+        return True
 
-    wait_for(lambda: kept() == len(names) * size, PATIENCE, "all dirty pages in recovery directories", 1)
+    wait_for(all_kept, PATIENCE, "all dirty pages in recovery directories", 1)
 
 
 def replaced_nodes(pg):
