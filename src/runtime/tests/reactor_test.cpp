@@ -71,6 +71,15 @@ int waiting_for_disks() {
   stat >> count;
   return count;
 }
+int median_waiting_for_disks() {
+  std::vector<int> counts(21);
+  for (int& count : counts) {
+    std::this_thread::sleep_for(10ms);
+    count = waiting_for_disks();
+  }
+  std::ranges::sort(counts);
+  return counts[counts.size() / 2];
+}
 Task<void> sleep_until_set(Executor& executor, const std::atomic<bool>& stop) {
   while (!stop) co_await executor.sleep(500ms);
 }
@@ -81,7 +90,8 @@ TEST(Reactor, LoopsThatSleepDoNotCountAsWaitingForADisk) {
   ASSERT_EQ(::uname(&system), 0);
   std::istringstream(system.release) >> major >> dot >> minor;
   if (std::pair(major, minor) < std::pair(6, 15)) GTEST_SKIP() << "Linux before 6.15 always counts them";
-  constexpr int kLoops = 32;  // more than other programs add
+  constexpr int kLoops = 32;  // more than the count of other programs varies
+  const int before = median_waiting_for_disks();
   test_without_io_uring = false;
   std::atomic<bool> stop = false;
   std::latch made(kLoops);
@@ -93,14 +103,11 @@ TEST(Reactor, LoopsThatSleepDoNotCountAsWaitingForADisk) {
       reactor->run(sleep_until_set(reactor->env().executor(), stop));
     });
   made.wait();
-  std::vector<int> counts(21);
-  for (int& count : counts) {
-    std::this_thread::sleep_for(10ms);
-    count = waiting_for_disks();
-  }
+  const int during = median_waiting_for_disks();
   stop = true;
-  std::ranges::sort(counts);
-  EXPECT_LT(counts[counts.size() / 2], kLoops);
+  threads.clear();
+  const int others = std::max(before, median_waiting_for_disks());
+  EXPECT_LT(during - others, kLoops * 3 / 4);
 }
 
 Task<void> yield_often(Executor& executor, const bool& stop, int& yields) {
