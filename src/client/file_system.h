@@ -297,6 +297,7 @@ class FileSystem {
   // waits for locked and dirty pages, so the reply to a truncation cannot use it.
   Task<std::optional<Inode>> update_kernel(Inode inode, AttributesFor purpose);
   // The same without a reply, for calls that do not ask for the size: splice, copy_file_range and faults.
+  // It may wait for the kernel's writes, so it is only for a lock.
   Task<Result<void>> update_kernel(HandleId handle);
   // The newest that this client knows of an open file, without a request: for KernelCaches::refresh.
   std::optional<Inode> known_attributes(InodeId inode);

@@ -7,6 +7,7 @@ Unless CLAUDEFS_REACTORS is set, the second mount has two reactors, and the othe
 import base64
 import collections
 import contextlib
+import fcntl
 import json
 import mmap
 import os
@@ -21,7 +22,7 @@ from pathlib import Path
 from consistency_model import CELL, ZEROS, Op, cells_of, content_of, violations
 from consistency_worker import KINDS, ROUND_SECONDS, WHOLE
 from lib import (HERE, IS_ROOT, ROOT, Playground, Skip, call, check, claudefs, enter_own_network, guest_command, must,
-                 tail, wait_for)
+                 processes_of, stop_process, tail, wait_for)
 from s3_gateways import S3Gateway
 from snapshot_tools import snapshot
 from test_libraries import environment
@@ -234,6 +235,91 @@ def extended_twice(mounts):
             check(os.pread(file.fileno(), 500, 500) == b"r" * 500, f"{name}: another mount's bytes read as zeros")
 
 
+# After a line of input, it writes at the lowest priority.
+WRITER = """
+import os, sys
+fd = os.open(sys.argv[1], os.O_RDWR)
+os.pwrite(fd, b"l" * 500, 0)
+os.fsync(fd)
+os.sched_setaffinity(0, [int(sys.argv[2])])
+os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+print(flush=True)
+input()
+os.pwrite(fd, b"l", 3000)
+"""
+# After a line of input, it keeps a processor from others.
+SPINNER = """
+import os, sys, time
+os.sched_setaffinity(0, [int(sys.argv[1])])
+os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
+print(flush=True)
+input()
+end = time.monotonic() + 0.4
+while time.monotonic() < end:
+    pass
+"""
+
+
+def prepared(program, *arguments):
+    child = subprocess.Popen([sys.executable, "-c", program, *map(str, arguments)], stdin=subprocess.PIPE,
+                             stdout=subprocess.PIPE, bufsize=0)
+    check(child.stdout.readline(), "the program failed")
+    return child
+
+
+@contextlib.contextmanager
+def free_processor(pg, processor):
+    """Moves this process and the playground to the other processors."""
+    others = os.sched_getaffinity(0) - {processor}
+    threads = [int(task.name) for pid in (os.getpid(), *processes_of(pg.directory))
+               for task in Path(f"/proc/{pid}/task").glob("*")]
+    with contextlib.ExitStack() as restore:
+        for thread in threads:
+            with contextlib.suppress(OSError):  # it has ended, or belongs to io_uring
+                restore.callback(call, ["taskset", "-pc", ",".join(map(str, os.sched_getaffinity(thread))), thread])
+                os.sched_setaffinity(thread, others)
+        yield
+
+
+def read_beside_stalled_writer(pid, local, remote, processor):
+    with open(local, "w+b", buffering=0) as file:
+        spinner, writer = prepared(SPINNER, processor), prepared(WRITER, local, processor)
+        with open(remote, "ab") as other:
+            other.write(b"r" * 2000)
+        remote.stat()
+        stop_process(pid)
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_WILLNEED)  # locks the page
+        writer.stdin.write(b"\n")  # it reads the size, and waits for the page
+        time.sleep(0.2)
+        spinner.stdin.write(b"\n")
+        time.sleep(0.02)
+        os.kill(pid, signal.SIGCONT)
+        time.sleep(0.1)  # the page is read and unlocked, but the writer cannot run
+        fcntl.lockf(file, fcntl.LOCK_EX, 2000, 500)
+        for _ in range(3):  # until Linux needs no request
+            os.pread(file.fileno(), 2000, 500)
+        stop_process(pid)  # so that it cannot hear of the write
+        spinner.wait(60)
+        time.sleep(0.2)
+        threading.Timer(0.1, os.kill, (pid, signal.SIGCONT)).start()
+        seen = os.pread(file.fileno(), 2000, 500)
+        check(writer.wait(60) == 0, "the write failed")
+    return seen
+
+
+def stalled_writer(pg, mounts):
+    """As `extended_twice`, but the writer has read the old size before a lock, and zeroes the page after it."""
+    if not IS_ROOT or len(os.sched_getaffinity(0)) < 2 or call(["chrt", "--fifo", "1", "true"]).code != 0:
+        raise Skip("needs root, real-time priority and two processors")
+    pid = int(Path(pg.directory, "mount1.pid").read_text())
+    # On the processor that completes disk requests, the spinner delays the lock too.
+    for number, processor in enumerate(sorted(os.sched_getaffinity(0))[:2] * 2):
+        remote, local = (Path(mount, f"stalled-writer-{number}") for mount in mounts[:2])
+        with free_processor(pg, processor):
+            seen = read_beside_stalled_writer(pid, local, remote, processor)
+        check(seen == b"r" * 2000, "locked bytes read as zeros")
+
+
 FOLLOWER = """
 import os, sys, time
 os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
@@ -380,6 +466,7 @@ def run(context):
     steps = {"model": model, "calm": lambda: Run(pg, mounts, "calm", seconds).run(),
              "shrinking": lambda: shrinking(pg, mounts, seconds), "dirty_mapping": lambda: dirty_mapping(mounts),
              "extended_twice": lambda: extended_twice(mounts),
+             "stalled_writer": lambda: stalled_writer(pg, mounts),
              "followed_log": lambda: followed_log(pg.mount, seconds),
              "protocols": lambda: protocols(pg, mounts, seconds), "linux_nfs": lambda: linux_nfs(pg, mounts, seconds),
              "io_uring": lambda: over_io_uring(pg, seconds),

@@ -82,6 +82,8 @@ struct SessionOptions {
   std::function<std::unique_ptr<MountCaller>(std::vector<std::string> names)> walk_to;
   // Starts what KernelCaches::refresh describes. May be empty, or return null.
   std::function<std::unique_ptr<MountCaller>(u64 node, u32 generation)> refresh;
+  // The same for KernelCaches::wait_for_writes.
+  std::function<std::unique_ptr<MountCaller>(u64 node, u32 generation)> lock_inode;
   // Awaited when umount(8) is about to unmount without its helper. May be empty.
   std::function<runtime::Task<Result<void>>()> before_unmount;
   // Told of each operation that a program has waited for. Must be quick. May be empty.

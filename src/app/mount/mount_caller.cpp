@@ -6,6 +6,7 @@
 #include <sched.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -149,6 +150,17 @@ std::unique_ptr<access::fuse::MountCaller> start_refresh(const access::fuse::Mou
     const int file = open_node(root, node, generation);
     if (file < 0) return;
     calls.outcome = refresh_attributes(calls, file);
+    ::close(file);
+  });
+}
+
+// Linux locks the inode first, and checks no permission for this namespace. The mount then refuses the name.
+std::unique_ptr<access::fuse::MountCaller> start_inode_lock(const access::fuse::MountOptions& mount,
+                                                            std::string device, u64 node, u32 generation) {
+  return std::make_unique<CallerThread>(mount, std::move(device), [=](MountCalls&, int root) {
+    const int file = open_node(root, node, generation);
+    if (file < 0) return;
+    (void)::removexattr(fmt::format("/proc/thread-self/fd/{}", file).c_str(), "system.claudefs_inode_lock");
     ::close(file);
   });
 }

@@ -16,5 +16,8 @@ std::unique_ptr<access::fuse::MountCaller> start_walk(const access::fuse::MountO
 // Returns at once. Opens the file by its handle, which needs CAP_DAC_READ_SEARCH.
 std::unique_ptr<access::fuse::MountCaller> start_refresh(const access::fuse::MountOptions& mount,
                                                          std::string device, u64 node, u32 generation);
+// Likewise. The thread takes the kernel's lock of the inode, and releases it.
+std::unique_ptr<access::fuse::MountCaller> start_inode_lock(const access::fuse::MountOptions& mount,
+                                                            std::string device, u64 node, u32 generation);
 
 }  // namespace claudefs::app

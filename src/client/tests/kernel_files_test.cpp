@@ -43,6 +43,11 @@ struct KernelFilesTest : LeasesTest, KernelCaches {
     a.fs->give_size(file, a.fs->known_attributes(file)->size, SizeReply::if_newest);
     co_return refresh_outcome;
   }
+  Task<void> wait_for_writes(InodeId, u32) override {
+    ++waits_for_writes;
+    if (stalled_write_at)
+      (void)co_await a.fs->write(local, *stalled_write_at, Buffer::copy_of("late")).result();
+  }
   Task<void> forget_name(InodeId, std::string) override { co_return; }
   void unlock_page() {
     is_page_locked = false;
@@ -85,7 +90,8 @@ struct KernelFilesTest : LeasesTest, KernelCaches {
   HandleId local, remote;
   Notices notices;
   Refresh refresh_outcome = Refresh::unavailable;
-  int refreshes = 0;
+  int refreshes = 0, waits_for_writes = 0;
+  std::optional<u64> stalled_write_at;
   bool is_page_locked = false;
   runtime::Condition page_unlocked{a.node.executor()};
   runtime::Scope scope{a.node.executor()};
@@ -175,6 +181,24 @@ TEST_F(KernelFilesTest, an_open_and_a_lock_raise_the_size) {
   write_remotely(6, "three");
   ASSERT_TRUE(cluster.run(a, a.fs->update_kernel(local)));
   EXPECT_EQ(notices.back(), "size 11");
+}
+
+TEST_F(KernelFilesTest, a_lock_drops_the_pages_that_a_stalled_write_has_zeroed) {
+  write_remotely(3, "two");
+  notices_of(AttributesFor::read);
+  ASSERT_EQ(read(a, local), "onetwo");
+  notices.clear();
+  stalled_write_at = 100;
+  ASSERT_TRUE(cluster.run(a, a.fs->update_kernel(local)));
+  EXPECT_EQ(std::ranges::count(notices, "pages"), 1);
+}
+
+TEST_F(KernelFilesTest, a_lock_waits_for_writes_once_after_each_remote_extension) {
+  for (int extensions = 0; extensions < 3; ++extensions) {
+    for (int i = 0; i < 2; ++i) ASSERT_TRUE(cluster.run(a, a.fs->update_kernel(local)));
+    EXPECT_EQ(waits_for_writes, extensions);
+    write_remotely(3 + extensions, "x");
+  }
 }
 
 TEST_F(KernelFilesTest, unleased_pages_are_gone_before_a_reply_with_newer_content) {

@@ -68,6 +68,9 @@ Task<Result<void>> FileSystem::update_kernel(HandleId handle) {
   if (!found->flags.read) co_return Result<void>();
   co_await state_->reader.ensure_current(file);
   if (kernel_lags(state_->files.visible(*file))) (void)co_await state_->update_kernel(file);
+  if (file->writers == 0) co_return Result<void>();
+  co_await state_->kernel.files().wait_for_earlier_writes(state_->files.visible(*file));
+  if (kernel_lags(state_->files.visible(*file))) (void)co_await state_->update_kernel(file);
   co_return Result<void>();
 }
 

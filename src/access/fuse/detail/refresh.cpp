@@ -5,6 +5,7 @@ namespace claudefs::access::fuse::detail {
 namespace {
 
 constexpr runtime::Duration kPollRefreshEvery = std::chrono::microseconds(100);
+constexpr runtime::Duration kPollWritesMax = std::chrono::milliseconds(5);  // a write may wait out an outage
 // The thread may wait for the root directory's attributes. Or its request bears an id of another PID
 // namespace, is not recognised, and waits for this refresh.
 constexpr runtime::Duration kRefreshRequestTimeout = std::chrono::seconds(1);
@@ -32,6 +33,15 @@ Task<client::Refresh> Session::refresh(InodeId inode, u32 generation) {
   }
   refreshes_.erase(inode);
   co_return outcome;
+}
+
+Task<void> Session::wait_for_writes(InodeId inode, u32 generation) {
+  if (!context_.options.lock_inode || ended_ || paused_) co_return;
+  const std::unique_ptr<MountCaller> caller =
+      context_.options.lock_inode(context_.node_of(inode), generation);
+  runtime::Backoff poll{kPollRefreshEvery, kPollWritesMax};
+  while (caller != nullptr && !caller->has_ended() && !ended_ && !paused_)
+    co_await env_.executor().sleep(poll.next());
 }
 
 // The thread also causes writes, of the dirty pages that new attributes invalidate. Those are served as

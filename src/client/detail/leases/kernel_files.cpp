@@ -221,6 +221,17 @@ Task<void> KernelFiles::update(InodeId inode, u64 size, bool is_leased) {
   CFS_PROBE(client_extends_kernel_size,
             "the client raises the kernel's size of a file that another has grown");
   co_await kernel_->extend(inode, size);
+  if (File* const raised = find(inode)) ++raised->raises;
+}
+
+Task<void> KernelFiles::wait_for_earlier_writes(Inode current) {
+  const File* const file = find(current.id);
+  if (kernel_ == nullptr || file == nullptr || file->settled_raises == file->raises ||
+      file->writers_size >= file->raised_to)
+    co_return;
+  const u32 raises = file->raises;
+  co_await kernel_->wait_for_writes(current.id, generation_of(current));
+  if (File* const after = find(current.id)) after->settled_raises = raises;
 }
 
 bool KernelFiles::may_have_pages(InodeId inode) const {

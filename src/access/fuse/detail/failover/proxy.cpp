@@ -60,11 +60,12 @@ void Proxy::add_site(client::FileSystem& files) {
   Site& site = current();
   SessionOptions options = options_;
   options.readers = 1;
-  if (options.refresh)
-    options.refresh = [this, &site](u64 site_node, u32) {
-      const NodePtr node = &site == &current() ? nodes_.find_bound(site_node) : nullptr;
-      return node ? options_.refresh(node->id, static_cast<u32>(node->generation)) : nullptr;
-    };
+  for (const auto start : {&SessionOptions::refresh, &SessionOptions::lock_inode})
+    if (options.*start)
+      options.*start = [this, &site, start](u64 site_node, u32) {
+        const NodePtr node = &site == &current() ? nodes_.find_bound(site_node) : nullptr;
+        return node ? (options_.*start)(node->id, static_cast<u32>(node->generation)) : nullptr;
+      };
   site.files = &files;
   site.session = std::make_unique<Session>(env_, std::make_unique<SiteDevice>(*this, site), files, options);
   if (!init_.empty()) site.session->take_over({.init = init_});
