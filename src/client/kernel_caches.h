@@ -55,8 +55,8 @@ class KernelCaches {
   // and owner. May wait like forget_content().
   virtual runtime::Task<Refresh> refresh(InodeId, u32 /*generation*/) { co_return Refresh::unavailable; }
   // Waits until the calls that hold the inode's lock have ended, such as a cached write. So the caller must
-  // not delay any request of theirs. Does nothing where refresh() is unavailable.
-  virtual runtime::Task<void> wait_for_writes(InodeId, u32 /*generation*/) { co_return; }
+  // not delay any request of theirs. Does nothing where refresh() is unavailable; false if that is temporary.
+  virtual runtime::Task<bool> wait_for_writes(InodeId, u32 /*generation*/) { co_return true; }
   // After this the kernel's next use of the name asks us. May wait for requests under way in the directory.
   virtual runtime::Task<void> forget_name(InodeId parent, std::string name) = 0;
   // Where several reactors reply, a notification waits for their replies, and later replies wait for it. This

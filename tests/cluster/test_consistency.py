@@ -281,7 +281,7 @@ def free_processor(pg, processor):
         yield
 
 
-def read_beside_stalled_writer(pid, local, remote, processor):
+def read_beside_stalled_writer(pid, local, remote, processor, is_killed):
     with open(local, "w+b", buffering=0) as file:
         spinner, writer = prepared(SPINNER, processor), prepared(WRITER, local, processor)
         with open(remote, "ab") as other:
@@ -295,6 +295,11 @@ def read_beside_stalled_writer(pid, local, remote, processor):
         time.sleep(0.02)
         os.kill(pid, signal.SIGCONT)
         time.sleep(0.1)  # the page is read and unlocked, but the writer cannot run
+        if is_killed:  # it then zeroes the cached page, and sends no request
+            for _ in range(4):
+                os.pread(file.fileno(), 2000, 500)
+                time.sleep(0.015)
+            writer.kill()
         fcntl.lockf(file, fcntl.LOCK_EX, 2000, 500)
         for _ in range(3):  # until Linux needs no request
             os.pread(file.fileno(), 2000, 500)
@@ -303,7 +308,7 @@ def read_beside_stalled_writer(pid, local, remote, processor):
         time.sleep(0.2)
         threading.Timer(0.1, os.kill, (pid, signal.SIGCONT)).start()
         seen = os.pread(file.fileno(), 2000, 500)
-        check(writer.wait(60) == 0, "the write failed")
+        check(writer.wait(60) == 0 or is_killed, "the write failed")
     return seen
 
 
@@ -316,7 +321,7 @@ def stalled_writer(pg, mounts):
     for number, processor in enumerate(sorted(os.sched_getaffinity(0))[:2] * 2):
         remote, local = (Path(mount, f"stalled-writer-{number}") for mount in mounts[:2])
         with free_processor(pg, processor):
-            seen = read_beside_stalled_writer(pid, local, remote, processor)
+            seen = read_beside_stalled_writer(pid, local, remote, processor, is_killed=number >= 2)
         check(seen == b"r" * 2000, "locked bytes read as zeros")
 
 

@@ -41,6 +41,7 @@ class MountCaller {
   virtual ~MountCaller() = default;
   virtual u32 thread() const = 0;  // 0 until it runs
   virtual bool has_ended() const = 0;
+  virtual bool has_opened_node() const { return false; }
   virtual client::Refresh outcome() const {
     return client::Refresh::unavailable;
   }  // of a refresh that has ended

@@ -30,6 +30,7 @@ struct MountCalls {
   std::function<void(MountCalls&, int root)> run;
   std::atomic<u32> thread = 0;
   std::atomic<bool> has_ended = false;
+  std::atomic<bool> has_opened_node = false;
   std::atomic<client::Refresh> outcome = client::Refresh::unavailable;
 };
 
@@ -92,6 +93,17 @@ client::Refresh refresh_attributes(const MountCalls& calls, int file) {
   return client::Refresh::ignored;
 }
 
+// Linux refuses a file's default ACL only after it has locked the inode, and without a request or an event.
+void lock_and_unlock(int file) {
+  constexpr struct {
+    u32 version = 2;
+    u16 tag = 1, permissions = 0;  // ACL_USER_OBJ
+    u32 id = ~u32{0};
+  } kAcl;
+  const std::string path = fmt::format("/proc/thread-self/fd/{}", file);  // it is an O_PATH descriptor
+  (void)::setxattr(path.c_str(), "system.posix_acl_default", &kAcl, sizeof(kAcl), 0);
+}
+
 void call_mount(MountCalls& calls) {
   const int root = ::open(calls.mount_point.c_str(), O_PATH | O_DIRECTORY);
   if (root < 0) return;
@@ -129,6 +141,7 @@ class CallerThread final : public access::fuse::MountCaller {
   ~CallerThread() override { calls_->has_ended = true; }
   u32 thread() const override { return calls_->thread; }
   bool has_ended() const override { return calls_->has_ended; }
+  bool has_opened_node() const override { return calls_->has_opened_node; }
   client::Refresh outcome() const override { return calls_->outcome; }
 
  private:
@@ -154,13 +167,13 @@ std::unique_ptr<access::fuse::MountCaller> start_refresh(const access::fuse::Mou
   });
 }
 
-// Linux locks the inode first, and checks no permission for this namespace. The mount then refuses the name.
 std::unique_ptr<access::fuse::MountCaller> start_inode_lock(const access::fuse::MountOptions& mount,
                                                             std::string device, u64 node, u32 generation) {
-  return std::make_unique<CallerThread>(mount, std::move(device), [=](MountCalls&, int root) {
+  return std::make_unique<CallerThread>(mount, std::move(device), [=](MountCalls& calls, int root) {
     const int file = open_node(root, node, generation);
     if (file < 0) return;
-    (void)::removexattr(fmt::format("/proc/thread-self/fd/{}", file).c_str(), "system.claudefs_inode_lock");
+    calls.has_opened_node = true;
+    lock_and_unlock(file);
     ::close(file);
   });
 }

@@ -43,10 +43,10 @@ struct KernelFilesTest : LeasesTest, KernelCaches {
     a.fs->give_size(file, a.fs->known_attributes(file)->size, SizeReply::if_newest);
     co_return refresh_outcome;
   }
-  Task<void> wait_for_writes(InodeId, u32) override {
+  Task<bool> wait_for_writes(InodeId, u32) override {
     ++waits_for_writes;
-    if (stalled_write_at)
-      (void)co_await a.fs->write(local, *stalled_write_at, Buffer::copy_of("late")).result();
+    while (is_page_locked) co_await page_unlocked.wait();
+    co_return can_wait_for_writes;
   }
   Task<void> forget_name(InodeId, std::string) override { co_return; }
   void unlock_page() {
@@ -91,7 +91,7 @@ struct KernelFilesTest : LeasesTest, KernelCaches {
   Notices notices;
   Refresh refresh_outcome = Refresh::unavailable;
   int refreshes = 0, waits_for_writes = 0;
-  std::optional<u64> stalled_write_at;
+  bool can_wait_for_writes = true;
   bool is_page_locked = false;
   runtime::Condition page_unlocked{a.node.executor()};
   runtime::Scope scope{a.node.executor()};
@@ -183,12 +183,11 @@ TEST_F(KernelFilesTest, an_open_and_a_lock_raise_the_size) {
   EXPECT_EQ(notices.back(), "size 11");
 }
 
-TEST_F(KernelFilesTest, a_lock_drops_the_pages_that_a_stalled_write_has_zeroed) {
+TEST_F(KernelFilesTest, a_lock_drops_the_pages_that_a_killed_writer_may_have_zeroed) {
   write_remotely(3, "two");
   notices_of(AttributesFor::read);
   ASSERT_EQ(read(a, local), "onetwo");
   notices.clear();
-  stalled_write_at = 100;
   ASSERT_TRUE(cluster.run(a, a.fs->update_kernel(local)));
   EXPECT_EQ(std::ranges::count(notices, "pages"), 1);
 }
@@ -199,6 +198,23 @@ TEST_F(KernelFilesTest, a_lock_waits_for_writes_once_after_each_remote_extension
     EXPECT_EQ(waits_for_writes, extensions);
     write_remotely(3 + extensions, "x");
   }
+}
+
+TEST_F(KernelFilesTest, locks_share_a_wait_for_writes_and_repeat_one_that_failed) {
+  write_remotely(3, "two");
+  can_wait_for_writes = false;
+  ASSERT_TRUE(cluster.run(a, a.fs->update_kernel(local)));
+  can_wait_for_writes = is_page_locked = true;
+  int granted = 0;
+  for (int i = 0; i < 3; ++i)
+    scope.spawn([](FileSystem* fs, HandleId handle, int* count) -> Task<void> {
+      if (co_await fs->update_kernel(handle).result()) ++*count;
+    }(a.fs.get(), local, &granted));
+  cluster.world.run_for(100ms);
+  EXPECT_EQ(granted, 0);
+  unlock_page();
+  EXPECT_EQ(granted, 3);
+  EXPECT_EQ(waits_for_writes, 2);
 }
 
 TEST_F(KernelFilesTest, unleased_pages_are_gone_before_a_reply_with_newer_content) {

@@ -35,13 +35,23 @@ Task<client::Refresh> Session::refresh(InodeId inode, u32 generation) {
   co_return outcome;
 }
 
-Task<void> Session::wait_for_writes(InodeId inode, u32 generation) {
-  if (!context_.options.lock_inode || ended_ || paused_) co_return;
+Task<bool> Session::wait_for_writes(InodeId inode, u32 generation) {
+  if (!context_.options.lock_inode) co_return true;
+  if (ended_ || paused_ || env_.now() < refresh_resumes_) co_return false;
   const std::unique_ptr<MountCaller> caller =
       context_.options.lock_inode(context_.node_of(inode), generation);
+  const runtime::Instant deadline = env_.now() + kRefreshRequestTimeout;
   runtime::Backoff poll{kPollRefreshEvery, kPollWritesMax};
-  while (caller != nullptr && !caller->has_ended() && !ended_ && !paused_)
+  while (caller != nullptr && !caller->has_ended() && !ended_ && !paused_) {
+    if (!caller->has_opened_node() && env_.now() >= deadline) {
+      refresh_resumes_ = env_.now() + refresh_backoff_.next();
+      co_return false;
+    }
     co_await env_.executor().sleep(poll.next());
+  }
+  if (caller == nullptr || !caller->has_ended()) co_return false;
+  refresh_backoff_.reset();
+  co_return true;
 }
 
 // The thread also causes writes, of the dirty pages that new attributes invalidate. Those are served as

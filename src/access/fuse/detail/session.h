@@ -34,7 +34,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   Task<void> forget_range(InodeId inode, u64 offset, u64 length) override;
   Task<void> extend(InodeId inode, u64 size) override;
   Task<client::Refresh> refresh(InodeId inode, u32 generation) override;
-  Task<void> wait_for_writes(InodeId inode, u32 generation) override;
+  Task<bool> wait_for_writes(InodeId inode, u32 generation) override;
   Task<void> forget_name(InodeId parent, std::string name) override;
   Task<void> catch_up() override;
   Task<void> forget_all_attributes() override;  // recovery.cpp

@@ -225,13 +225,23 @@ Task<void> KernelFiles::update(InodeId inode, u64 size, bool is_leased) {
 }
 
 Task<void> KernelFiles::wait_for_earlier_writes(Inode current) {
-  const File* const file = find(current.id);
-  if (kernel_ == nullptr || file == nullptr || file->settled_raises == file->raises ||
+  File* file = find(current.id);
+  const u64 needed = file != nullptr ? file->raises : 0;
+  for (; file != nullptr && file->waits_for_writes && file->settled_raises < needed; file = find(current.id))
+    co_await idle_.wait();
+  if (kernel_ == nullptr || file == nullptr || file->settled_raises >= needed ||
       file->writers_size >= file->raised_to)
     co_return;
-  const u32 raises = file->raises;
-  co_await kernel_->wait_for_writes(current.id, generation_of(current));
-  if (File* const after = find(current.id)) after->settled_raises = raises;
+  const u64 raises = file->raises, zeroed_from = file->writers_size;
+  file->waits_for_writes = true;
+  const bool has_waited = co_await kernel_->wait_for_writes(current.id, generation_of(current));
+  // note_gap() misses a writer that was killed, or had a bad buffer: it sends no request.
+  co_await invalidate_range(current.id, zeroed_from, 0);
+  if (File* const after = find(current.id)) {
+    after->waits_for_writes = false;
+    if (has_waited) after->settled_raises = raises;
+  }
+  idle_.notify_all();
 }
 
 bool KernelFiles::may_have_pages(InodeId inode) const {

@@ -85,8 +85,8 @@ class KernelFiles {
   // Afterwards the kernel has at least this size and no older pages. Requires the lock, and that `size` is
   // the newest that this client knows. Waits for locked pages, so a request that holds any must not call it.
   Task<void> update(InodeId inode, u64 size, bool is_leased);
-  // Waits for the writes that read the size before update() raised it, because they may yet zero the pages
-  // from that size on. Call update() again afterwards. Only for a request whose caller holds no kernel lock.
+  // Waits for the writes that read the size before update() raised it, and drops the pages that they may have
+  // zeroed. Only for a request whose caller holds no kernel lock.
   Task<void> wait_for_earlier_writes(Inode current);
 
   bool may_have_pages(InodeId inode) const;
@@ -117,8 +117,8 @@ class KernelFiles {
     // earlier writes raise it, which held the inode's lock.
     u64 writers_size = 0;
     u64 raised_to = 0;  // by the last notification
-    u32 raises = 0;
-    u32 settled_raises = 0;  // no write is left that began before these
+    u64 raises = 0;
+    u64 settled_raises = 0;  // no write is left that began before these
     u32 direct_writes = 0;
     std::optional<u64> retained_version;
     std::optional<u64> stale_version;  // of all stale pages, if they have the same
@@ -133,6 +133,7 @@ class KernelFiles {
     bool may_be_larger =
         false;  // than `last_size`, since it may have ignored the reply that lowered the size
     bool cannot_refresh = false;  // so it is not tried again for these permissions
+    bool waits_for_writes = false;
     bool has_pages = false;
     bool is_stale = false;
   };
