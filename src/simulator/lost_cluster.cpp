@@ -98,11 +98,16 @@ Task<void> restore(Cluster* cluster, sim::Node* machine, std::optional<Result<no
   (void)co_await router->refresh().result();
   const Result<void> whole =
       co_await check_copies(cluster, {*machine, *store, spec.id, spec.secret}).result();
-  if (whole)
-    *out = co_await node::restore_metadata({*machine, *router, *store, spec, [](const char*, u64, u64) {}})
-               .result();
-  else
-    *out = fail(whole.error());
+  if (!whole) *out = fail(whole.error());
+  while (!*out) {
+    const u64 late_puts = cluster->store()->late_puts();
+    Result<node::RestoreReport> report =
+        co_await node::restore_metadata({*machine, *router, *store, spec, [](const char*, u64, u64) {}})
+            .result();
+    // A late PUT of the lost cluster rightly counts as a sign of life. The operator then tries again.
+    if (report || report.error().code != Errc::busy || cluster->store()->late_puts() == late_puts)
+      *out = std::move(report);
+  }
   co_await rpc->stop();
 }
 

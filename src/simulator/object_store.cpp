@@ -45,7 +45,10 @@ class SimulatedStore::Access final : public objects::ObjectStore {
     if (store_.strikes(store_.faults_.error_but_done, "store: error, but done")) {
       const runtime::Duration late =
           store_.random_.coin() ? 0s : store_.random_.between_times(0s, kLatestPut);
-      store_.world_.after(late, [&store = store_, name, all] { store.apply_put(name, all); });
+      store_.world_.after(late, [&store = store_, name, all] {
+        ++store.late_puts_;
+        store.apply_put(name, all);
+      });
       co_await give_up();
       co_return no_answer("PUT", name);
     }

@@ -42,6 +42,7 @@ class SimulatedStore {
 
   const std::map<std::string, Buffer>& objects() const { return objects_; }
   const std::set<std::string>& lost() const { return lost_; }  // it had confirmed them
+  u64 late_puts() const { return late_puts_; }  // that have arrived after their senders gave them up
 
  private:
   class Access;
@@ -58,6 +59,7 @@ class SimulatedStore {
   runtime::Instant out_until_{}, refuses_until_{};
   std::map<std::string, Buffer> objects_;
   std::set<std::string> lost_;
+  u64 late_puts_ = 0;
 };
 
 }  // namespace claudefs::simulator
