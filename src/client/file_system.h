@@ -299,6 +299,10 @@ class FileSystem {
   // The same without a reply, for calls that do not ask for the size: splice, copy_file_range and faults.
   // It may wait for the kernel's writes, so it is only for a lock.
   Task<Result<void>> update_kernel(HandleId handle);
+  // True while a write that has read an older size may zero pages that have content. The kernel must then not
+  // cache the attributes, so that each read can wait for such writes.
+  bool kernel_may_zero_pages(InodeId inode) const;
+  Task<void> wait_for_earlier_writes(HandleId handle);  // like KernelCaches::wait_for_writes
   // The newest that this client knows of an open file, without a request: for KernelCaches::refresh.
   std::optional<Inode> known_attributes(InodeId inode);
   bool kernel_may_have_old_permissions(InodeId inode) const;  // if so, its permission checks may be wrong

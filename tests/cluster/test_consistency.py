@@ -8,6 +8,7 @@ import base64
 import collections
 import contextlib
 import fcntl
+import itertools
 import json
 import mmap
 import os
@@ -29,7 +30,8 @@ from test_libraries import environment
 from test_nfs import Gateway, export
 
 SCENARIO = {"area": "client", "limit": 1200,
-            "gate": ["model", "calm", "shrinking", "dirty_mapping", "extended_twice", "shared_directory", "faults"]}
+            "gate": ["model", "calm", "shrinking", "dirty_mapping", "extended_twice", "seeks", "shared_directory",
+                     "faults"]}
 PROCESSES_PER_MOUNT = 3
 
 
@@ -281,7 +283,7 @@ def free_processor(pg, processor):
         yield
 
 
-def read_beside_stalled_writer(pid, local, remote, processor, is_killed):
+def read_beside_stalled_writer(pid, local, remote, processor, is_killed, locks):
     with open(local, "w+b", buffering=0) as file:
         spinner, writer = prepared(SPINNER, processor), prepared(WRITER, local, processor)
         with open(remote, "ab") as other:
@@ -297,10 +299,13 @@ def read_beside_stalled_writer(pid, local, remote, processor, is_killed):
         time.sleep(0.1)  # the page is read and unlocked, but the writer cannot run
         if is_killed:  # it then zeroes the cached page, and sends no request
             for _ in range(4):
-                os.pread(file.fileno(), 2000, 500)
+                os.fstat(file.fileno())
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_WILLNEED)
                 time.sleep(0.015)
             writer.kill()
-        fcntl.lockf(file, fcntl.LOCK_EX, 2000, 500)
+        os.fstat(file.fileno())  # its reply must not spare the read its request
+        if locks:
+            fcntl.lockf(file, fcntl.LOCK_EX, 2000, 500)
         for _ in range(3):  # until Linux needs no request
             os.pread(file.fileno(), 2000, 500)
         stop_process(pid)  # so that it cannot hear of the write
@@ -313,16 +318,27 @@ def read_beside_stalled_writer(pid, local, remote, processor, is_killed):
 
 
 def stalled_writer(pg, mounts):
-    """As `extended_twice`, but the writer has read the old size before a lock, and zeroes the page after it."""
+    """As `extended_twice`, but the writer has read the old size before a read, and zeroes the page after it."""
     if not IS_ROOT or len(os.sched_getaffinity(0)) < 2 or call(["chrt", "--fifo", "1", "true"]).code != 0:
         raise Skip("needs root, real-time priority and two processors")
     pid = int(Path(pg.directory, "mount1.pid").read_text())
     # On the processor that completes disk requests, the spinner delays the lock too.
-    for number, processor in enumerate(sorted(os.sched_getaffinity(0))[:2] * 2):
+    cases = itertools.product(sorted(os.sched_getaffinity(0))[:2], (False, True), (False, True))
+    for number, (processor, is_killed, locks) in enumerate(cases):
         remote, local = (Path(mount, f"stalled-writer-{number}") for mount in mounts[:2])
         with free_processor(pg, processor):
-            seen = read_beside_stalled_writer(pid, local, remote, processor, is_killed=number >= 2)
-        check(seen == b"r" * 2000, "locked bytes read as zeros")
+            seen = read_beside_stalled_writer(pid, local, remote, processor, is_killed, locks)
+        check(seen == b"r" * 2000, f"another mount's bytes read as zeros: {is_killed=}, {locks=}")
+
+
+def seeks(pg, mounts):
+    """`lseek` sends the request of a read while it holds the inode's lock, so it must not wait for that lock."""
+    remote, local = (Path(mount, "seeks") for mount in mounts[:2])
+    with open(local, "w+b", buffering=0) as file, open(remote, "ab", buffering=0) as other:
+        for size in range(1, 21):
+            other.write(b"r")
+            check(file.seek(0, os.SEEK_END) == size, "the end is not where another mount has left it")
+    check("stops waiting" not in Path(pg.directory, "mount1.log").read_text(), "lseek has waited for itself")
 
 
 FOLLOWER = """
@@ -471,7 +487,7 @@ def run(context):
     steps = {"model": model, "calm": lambda: Run(pg, mounts, "calm", seconds).run(),
              "shrinking": lambda: shrinking(pg, mounts, seconds), "dirty_mapping": lambda: dirty_mapping(mounts),
              "extended_twice": lambda: extended_twice(mounts),
-             "stalled_writer": lambda: stalled_writer(pg, mounts),
+             "stalled_writer": lambda: stalled_writer(pg, mounts), "seeks": lambda: seeks(pg, mounts),
              "followed_log": lambda: followed_log(pg.mount, seconds),
              "protocols": lambda: protocols(pg, mounts, seconds), "linux_nfs": lambda: linux_nfs(pg, mounts, seconds),
              "io_uring": lambda: over_io_uring(pg, seconds),

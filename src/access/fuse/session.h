@@ -85,6 +85,9 @@ struct SessionOptions {
   std::function<std::unique_ptr<MountCaller>(u64 node, u32 generation)> refresh;
   // The same for KernelCaches::wait_for_writes.
   std::function<std::unique_ptr<MountCaller>(u64 node, u32 generation)> lock_inode;
+  // Returns true if the thread sleeps in a system call that only reads, and nothing while it runs. May block.
+  // Empty: no read waits for earlier writes.
+  std::function<std::optional<bool>(u32 thread)> is_reading;
   // Awaited when umount(8) is about to unmount without its helper. May be empty.
   std::function<runtime::Task<Result<void>>()> before_unmount;
   // Told of each operation that a program has waited for. Must be quick. May be empty.

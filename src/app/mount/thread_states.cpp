@@ -1,8 +1,11 @@
 #include "app/mount/thread_states.h"
 
 #include <signal.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <filesystem>
 #include <iterator>
@@ -112,6 +115,23 @@ std::optional<bool> is_ending(u32 thread) {
   const bool has_kill = (pending >> (SIGKILL - 1) & 1) != 0;
   const bool exits = value_of(status, "VmSize").empty();  // it gives up its memory before it closes its files
   return has_ended || has_kill || (exits && exits_by_signal(thread));
+}
+
+std::optional<bool> is_read_call(const std::string& call) {
+  constexpr std::array kReads{SYS_read,    SYS_pread64,   SYS_readv,         SYS_preadv,
+                              SYS_preadv2, SYS_io_submit, SYS_io_uring_enter};
+  constexpr int kLseekOf32Bits = 19;  // on x86-64, `readv` has that number too
+  if (call.starts_with("running")) return std::nullopt;
+  std::istringstream fields(call);
+  int number = -1;
+  u64 first = 0, second = 0, third = 0;
+  if (!(fields >> number >> std::hex >> first >> second >> third)) return false;
+  return std::ranges::count(kReads, number) != 0 &&
+         (number != kLseekOf32Bits || static_cast<u32>(third) != SEEK_END);
+}
+
+std::optional<bool> is_in_read(u32 thread) {
+  return is_read_call(text_of(fmt::format("/proc/{}/syscall", thread)));
 }
 
 bool ignores_signal(u32 thread, int signal) {

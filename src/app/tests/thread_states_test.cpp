@@ -6,14 +6,45 @@
 #include <gtest/gtest.h>
 #include <signal.h>
 #include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <filesystem>
 #include <numeric>
 
+#include <fmt/format.h>
+
 namespace claudefs::app {
 namespace {
+
+TEST(ThreadStates, OnlyASleepingReaderIsInARead) {
+  for (const bool reads : {true, false}) {
+    int ends[2];
+    ASSERT_EQ(::pipe(ends), 0);
+    const pid_t child = ::fork();
+    ASSERT_GE(child, 0);
+    char byte = 0;
+    if (child == 0) ::_exit(reads ? static_cast<int>(::read(ends[0], &byte, 1)) : ::pause());
+    for (int i = 0; i < 30'000 && is_in_read(static_cast<u32>(child)) != reads; ++i) ::usleep(1000);
+    EXPECT_EQ(is_in_read(static_cast<u32>(child)), reads);
+    ::kill(child, SIGKILL);
+    EXPECT_EQ(::waitpid(child, nullptr, 0), child);
+    EXPECT_EQ(is_in_read(static_cast<u32>(child)), false);
+    for (const int end : ends) ::close(end);
+  }
+}
+
+TEST(ThreadStates, NoSeekIsMistakenForARead) {
+  const auto call = [](int number, int third) {
+    return is_read_call(fmt::format("{} 0x3 0x0 {:#x} 0x0 0x0 0x0 0x7ffd1000 0x7f001000\n", number, third));
+  };
+  EXPECT_EQ(call(SYS_pread64, SEEK_END), true);
+  EXPECT_EQ(call(SYS_readv, 3), true);
+  for (const int seek : {SYS_lseek, 19, 140}) EXPECT_EQ(call(seek, SEEK_END), false);  // also of 32 bits
+  EXPECT_EQ(is_read_call("-1 0x7ffd1000 0x7f001000\n"), false);
+  EXPECT_EQ(is_read_call("running\n"), std::nullopt);
+}
 
 TEST(ThreadStates, AllGroupsAreFoundAndANameAddsNone) {
   if (::geteuid() != 0) GTEST_SKIP() << "only root can set groups";

@@ -200,6 +200,33 @@ TEST_F(KernelFilesTest, a_lock_waits_for_writes_once_after_each_remote_extension
   }
 }
 
+TEST_F(KernelFilesTest, pages_may_be_zeroed_from_a_raise_until_a_wait_or_a_write_at_the_end) {
+  write_remotely(3, "two");
+  notices_of(AttributesFor::status);
+  ASSERT_TRUE(write(a, local, 0, "O"));
+  EXPECT_TRUE(a.fs->kernel_may_zero_pages(file));
+  scope.spawn(a.fs->wait_for_earlier_writes(local));
+  cluster.world.run_for(1ms);
+  EXPECT_FALSE(a.fs->kernel_may_zero_pages(file));
+  write_remotely(6, "three");
+  notices_of(AttributesFor::status);
+  EXPECT_TRUE(a.fs->kernel_may_zero_pages(file));
+  ASSERT_TRUE(write(a, local, 11, "four"));
+  EXPECT_FALSE(a.fs->kernel_may_zero_pages(file));
+}
+
+TEST_F(KernelFilesTest, the_last_writer_takes_along_the_pages_that_it_may_have_zeroed) {
+  const HandleId reader = open(a, file, reading());
+  write_remotely(3, "two");
+  notices_of(AttributesFor::read);
+  ASSERT_EQ(read(a, reader), "onetwo");
+  ASSERT_TRUE(cluster.run(a, a.fs->release(local)));
+  EXPECT_EQ(notices_of(AttributesFor::read), (Notices{"pages", "reply"}));
+  write_remotely(6, "three");
+  notices_of(AttributesFor::read);
+  EXPECT_FALSE(a.fs->kernel_may_zero_pages(file)) << "nothing can write";
+}
+
 TEST_F(KernelFilesTest, locks_share_a_wait_for_writes_and_repeat_one_that_failed) {
   write_remotely(3, "two");
   can_wait_for_writes = false;

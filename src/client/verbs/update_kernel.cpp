@@ -25,8 +25,10 @@ Task<Inode> State::update_kernel(FilePtr file, bool reply_must_apply) {
   const KernelFiles::Lock lock = co_await kernel.files().lock(file->id());
   const bool is_refreshed = co_await kernel.files().refresh(files.visible(*file));
   const Inode current = files.visible(*file);
-  if (is_refreshed || !reply_must_apply)
-    co_await kernel.files().update(current.id, current.size, is_size_leased(*this, current.id, current.size));
+  if (!is_refreshed && reply_must_apply) co_return current;
+  const bool is_leased = is_size_leased(*this, current.id, current.size);
+  if (co_await kernel.files().update(current.id, current.size, is_leased) && file->writers != 0)
+    kernel.files().note_raise_beside_writers(current.id);
   co_return current;
 }
 
@@ -68,10 +70,20 @@ Task<Result<void>> FileSystem::update_kernel(HandleId handle) {
   if (!found->flags.read) co_return Result<void>();
   co_await state_->reader.ensure_current(file);
   if (kernel_lags(state_->files.visible(*file))) (void)co_await state_->update_kernel(file);
-  if (file->writers == 0) co_return Result<void>();
-  co_await state_->kernel.files().wait_for_earlier_writes(state_->files.visible(*file));
+  if (!kernel_may_zero_pages(file->id())) co_return Result<void>();
+  co_await wait_for_earlier_writes(handle);
   if (kernel_lags(state_->files.visible(*file))) (void)co_await state_->update_kernel(file);
   co_return Result<void>();
+}
+
+bool FileSystem::kernel_may_zero_pages(InodeId inode) const {
+  return state_->kernel.files().may_zero_pages(inode);
+}
+
+Task<void> FileSystem::wait_for_earlier_writes(HandleId handle) {
+  const Result<Handle*> found = state_->files.find_handle(handle);
+  if (!found || !(*found)->flags.read) co_return;
+  co_await state_->kernel.files().wait_for_earlier_writes(state_->files.visible(*(*found)->file));
 }
 
 void FileSystem::give_size(InodeId inode, u64 size, SizeReply reply) {

@@ -51,8 +51,8 @@ runtime::Duration give_name(const Context& context, InodeId parent, const std::s
 // How long the kernel may keep the attributes.
 runtime::Duration give_attributes(const Context& context, const Shown& shown) {
   const client::Inode& inode = shown.inode;
-  if (!shown.may_cache || context.fs.kernel_lags(inode) || context.moved.must_be_asked_for(inode) ||
-      context.renamed.guards(inode.id))
+  if (!shown.may_cache || context.fs.kernel_lags(inode) || context.fs.kernel_may_zero_pages(inode.id) ||
+      context.moved.must_be_asked_for(inode) || context.renamed.guards(inode.id))
     return runtime::Duration(0);
   if (client::is_estimate(inode)) return context.options.attributes_valid;
   return std::max(context.options.attributes_valid, context.fs.give_attributes(inode.id));

@@ -5,7 +5,6 @@ namespace claudefs::access::fuse::detail {
 namespace {
 
 constexpr runtime::Duration kPollRefreshEvery = std::chrono::microseconds(100);
-constexpr runtime::Duration kPollWritesMax = std::chrono::milliseconds(5);  // a write may wait out an outage
 // The thread may wait for the root directory's attributes. Or its request bears an id of another PID
 // namespace, is not recognised, and waits for this refresh.
 constexpr runtime::Duration kRefreshRequestTimeout = std::chrono::seconds(1);
@@ -33,25 +32,6 @@ Task<client::Refresh> Session::refresh(InodeId inode, u32 generation) {
   }
   refreshes_.erase(inode);
   co_return outcome;
-}
-
-Task<bool> Session::wait_for_writes(InodeId inode, u32 generation) {
-  if (!context_.options.lock_inode) co_return true;
-  if (ended_ || paused_ || env_.now() < refresh_resumes_) co_return false;
-  const std::unique_ptr<MountCaller> caller =
-      context_.options.lock_inode(context_.node_of(inode), generation);
-  const runtime::Instant deadline = env_.now() + kRefreshRequestTimeout;
-  runtime::Backoff poll{kPollRefreshEvery, kPollWritesMax};
-  while (caller != nullptr && !caller->has_ended() && !ended_ && !paused_) {
-    if (!caller->has_opened_node() && env_.now() >= deadline) {
-      refresh_resumes_ = env_.now() + refresh_backoff_.next();
-      co_return false;
-    }
-    co_await env_.executor().sleep(poll.next());
-  }
-  if (caller == nullptr || !caller->has_ended()) co_return false;
-  refresh_backoff_.reset();
-  co_return true;
 }
 
 // The thread also causes writes, of the dirty pages that new attributes invalidate. Those are served as

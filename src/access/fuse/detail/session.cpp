@@ -46,6 +46,7 @@ Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> devic
       scope_(env.executor()) {
   context_.lookups.record_in(options.records.get());
   context_.places.record_in(options.records.get());
+  context_.scope = &scope_;
   is_recovering_ = file_system.is_recovering();
   file_system.set_kernel(this);
   file_system.share_directories();

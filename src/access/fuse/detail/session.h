@@ -119,6 +119,8 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   std::map<InodeId, Refreshing> refreshes_;
   runtime::Backoff refresh_backoff_{std::chrono::seconds(1), std::chrono::minutes(10)};
   runtime::Instant refresh_resumes_{};
+  runtime::Backoff inode_lock_backoff_{std::chrono::seconds(1), std::chrono::seconds(30)};
+  runtime::Instant inode_locks_resume_{};
   SessionStats stats_;
   unsigned readers_left_ = 0;
   bool ended_ = false;

@@ -35,10 +35,16 @@ Task<Result<client::Inode>> attributes_now(Context& context, InodeId inode) {
 
 Task<Result<Reply>> getattr(Context& context, Request request) {
   // Before a read Linux asks with the handle; for `fstat` it does not.
-  const bool reads = (request.as<fuse_getattr_in>().getattr_flags & FUSE_GETATTR_FH) != 0;
+  const auto in = request.as<fuse_getattr_in>();
+  const bool reads = (in.getattr_flags & FUSE_GETATTR_FH) != 0;
   const auto purpose = reads ? client::AttributesFor::read : client::AttributesFor::status;
   client::Inode inode = co_await attributes_now(context, request.node());
-  co_return attributes_reply(context, co_await update_kernel(context, std::move(inode), purpose));
+  detail::Shown shown = co_await update_kernel(context, std::move(inode), purpose);
+  if (reads && context.fs.kernel_may_zero_pages(shown.inode.id)) {
+    co_await delay_read(context, client::HandleId{in.fh}, request.header.pid);
+    shown.may_cache = false;
+  }
+  co_return attributes_reply(context, shown);
 }
 
 // The kernel sends this instead of GETATTR if the caller wants the time of birth.

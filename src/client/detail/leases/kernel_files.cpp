@@ -50,6 +50,7 @@ void KernelFiles::give_size(InodeId inode, u64 size, SizeReply reply, bool is_le
   file.may_be_larger = reply == SizeReply::if_newest && (file.may_be_larger || size < file.last_size);
   file.last_size = size;
   file.may_revert |= reply == SizeReply::unconditional;
+  if (reply == SizeReply::unconditional) file.raised_to = std::min(file.raised_to, size);
   file.has_size |= is_leased && size == file.min_size;
 }
 
@@ -194,9 +195,9 @@ Task<bool> KernelFiles::refresh(Inode current) {
 }
 
 // The pages go first, because those from the old size on may have zeros where the file has content.
-Task<void> KernelFiles::update(InodeId inode, u64 size, bool is_leased) {
+Task<bool> KernelFiles::update(InodeId inode, u64 size, bool is_leased) {
   CFS_CHECK(locked_.contains(inode));
-  if (kernel_ == nullptr) co_return;
+  if (kernel_ == nullptr) co_return false;
   File& file = files_[inode];
   const bool extends = lacks_size(file, size) && !CFS_MUTANT(client_relies_on_size_reply);
   const bool is_stale = file.is_stale;
@@ -215,13 +216,28 @@ Task<void> KernelFiles::update(InodeId inode, u64 size, bool is_leased) {
   else if (extends)
     kernel_->forget_attributes(inode);
   const File* const after = find(inode);
-  if (!extends || kernel_ == nullptr || after == nullptr) co_return;
+  if (!extends || kernel_ == nullptr || after == nullptr) co_return false;
   size = std::min(size, after->last_size);  // a truncation may have ended during the wait
-  if (size == 0) co_return;
+  if (size == 0) co_return false;
   CFS_PROBE(client_extends_kernel_size,
             "the client raises the kernel's size of a file that another has grown");
   co_await kernel_->extend(inode, size);
-  if (File* const raised = find(inode)) ++raised->raises;
+  co_return !is_repeated;
+}
+
+void KernelFiles::note_raise_beside_writers(InodeId inode) {
+  if (File* const file = find(inode)) ++file->raises;
+}
+
+bool KernelFiles::may_zero_pages(InodeId inode) const {
+  const File* const file = find(inode);
+  return kernel_ != nullptr && file != nullptr && file->settled_raises < file->raises &&
+         file->writers_size < file->raised_to;
+}
+
+void KernelFiles::last_writer_closed(InodeId inode) {
+  if (may_zero_pages(inode)) mark_stale(inode);
+  if (File* const file = find(inode)) file->settled_raises = file->raises;
 }
 
 Task<void> KernelFiles::wait_for_earlier_writes(Inode current) {
@@ -229,17 +245,16 @@ Task<void> KernelFiles::wait_for_earlier_writes(Inode current) {
   const u64 needed = file != nullptr ? file->raises : 0;
   for (; file != nullptr && file->waits_for_writes && file->settled_raises < needed; file = find(current.id))
     co_await idle_.wait();
-  if (kernel_ == nullptr || file == nullptr || file->settled_raises >= needed ||
-      file->writers_size >= file->raised_to)
-    co_return;
+  if (!may_zero_pages(current.id) || file->settled_raises >= needed) co_return;
   const u64 raises = file->raises, zeroed_from = file->writers_size;
   file->waits_for_writes = true;
   const bool has_waited = co_await kernel_->wait_for_writes(current.id, generation_of(current));
   // note_gap() misses a writer that was killed, or had a bad buffer: it sends no request.
   co_await invalidate_range(current.id, zeroed_from, 0);
   if (File* const after = find(current.id)) {
+    note_notification(*after);
     after->waits_for_writes = false;
-    if (has_waited) after->settled_raises = raises;
+    if (has_waited) after->settled_raises = std::max(after->settled_raises, raises);
   }
   idle_.notify_all();
 }

@@ -84,10 +84,16 @@ class KernelFiles {
   Task<bool> refresh(Inode current);
   // Afterwards the kernel has at least this size and no older pages. Requires the lock, and that `size` is
   // the newest that this client knows. Waits for locked pages, so a request that holds any must not call it.
-  Task<void> update(InodeId inode, u64 size, bool is_leased);
-  // Waits for the writes that read the size before update() raised it, and drops the pages that they may have
-  // zeroed. Only for a request whose caller holds no kernel lock.
+  // Returns true if it has raised the size to a new value.
+  Task<bool> update(InodeId inode, u64 size, bool is_leased);
+
+  // The size was raised while the file is open for writing. A write that has read the old size may zero the
+  // pages from there on at any time before its request, or without one if its caller is killed.
+  void note_raise_beside_writers(InodeId inode);
+  bool may_zero_pages(InodeId inode) const;
+  // Waits for those writes, and drops the pages. A request whose caller holds the inode's lock must not wait.
   Task<void> wait_for_earlier_writes(Inode current);
+  void last_writer_closed(InodeId inode);
 
   bool may_have_pages(InodeId inode) const;
   std::vector<InodeId> with_pages() const;
@@ -116,8 +122,8 @@ class KernelFiles {
     // The next writer sees at least this size. It may have read it long before its request arrives, so only
     // earlier writes raise it, which held the inode's lock.
     u64 writers_size = 0;
-    u64 raised_to = 0;  // by the last notification
-    u64 raises = 0;
+    u64 raised_to = 0;       // by the last notification
+    u64 raises = 0;          // beside writers
     u64 settled_raises = 0;  // no write is left that began before these
     u32 direct_writes = 0;
     std::optional<u64> retained_version;

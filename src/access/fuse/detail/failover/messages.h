@@ -63,6 +63,9 @@ inline IdOffsets id_offsets(const Request& request) {
     case FUSE_FALLOCATE:
     case FUSE_IOCTL:
       return {.handle = 0};
+    case FUSE_GETATTR:
+      if ((request.as<fuse_getattr_in>().getattr_flags & FUSE_GETATTR_FH) == 0) return {};
+      return {.handle = offsetof(fuse_getattr_in, fh)};
     case FUSE_SETATTR:
       if ((request.as<fuse_setattr_in>().valid & FATTR_FH) == 0) return {};
       return {.handle = offsetof(fuse_setattr_in, fh)};
