@@ -194,8 +194,40 @@ def under_load(context, pg):
     return "longest pause %.2f s" % longest
 
 
+# Extends the file, or reads its end.
+SHARER = """
+import os, sys
+fd = os.open(sys.argv[1], os.O_RDWR)
+while True:
+    size = os.fstat(fd).st_size
+    if sys.argv[2] == "read":
+        os.pread(fd, 9000, max(size - 6000, 0))
+    else:
+        os.pwrite(fd, b"x" * 100, size + 100)
+"""
+
+
+def shared_file(pg):
+    """A request that waits for a locked page must not keep the handover from reading that page's request."""
+    other = pg.mount_again("sharer", node=2)
+    open(os.path.join(pg.mount, "shared"), "w").close()
+    roles = ((pg.mount, "write"), (other, "write"), (pg.mount, "read"), (pg.mount, "read"))
+    programs = [subprocess.Popen([sys.executable, "-c", SHARER, os.path.join(mount, "shared"), role])
+                for mount, role in roles]
+    try:
+        for _ in range(15):
+            time.sleep(0.2)
+            replace(pg)
+        check(all(program.poll() is None for program in programs), "a program has failed")
+    finally:
+        for program in programs:
+            program.kill()
+            program.wait(60)
+
+
 def run(context):
     pg = Playground(context.work).up()
     context.steps.run("under_load", under_load, context, pg, limit=context.pick(200, 200, 1200))
+    context.steps.run("shared_file", shared_file, pg, limit=200)
     for bad_moment in (two_at_once, command_is_killed, new_process_is_killed, comes_too_late):
         context.steps.run(bad_moment.__name__, survives, pg, bad_moment, limit=120)

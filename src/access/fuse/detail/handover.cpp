@@ -9,6 +9,7 @@ using namespace std::chrono_literals;
 namespace {
 // So long a request may take that is under way. Programs wait meanwhile.
 constexpr runtime::Duration kAnsweredWithin = 5s;
+constexpr runtime::Duration kMinPause = 25ms, kMaxPause = 400ms, kBetweenPauses = 10ms;
 }  // namespace
 
 // These may wait for hours. The other process begins them anew, and what was locked meanwhile stays locked.
@@ -19,6 +20,25 @@ void Session::pass_on_lock_waits() {
     pending.answered = true;
     passed_on_.push_back(pending.packet);
     wait->cancel();
+  }
+}
+
+// A request may wait for a page whose READ or WRITE is still unread. So a pause in which the requests do not
+// end is repeated a few times. The last one stays in force.
+Task<void> Session::pause_reading(runtime::PausableDevice* device) {
+  const auto has_requests = [this] { return pending_.size() > context_.lock_waits.size(); };
+  for (runtime::Duration pause = kMinPause;; pause *= 2) {
+    paused_ = true;
+    device->pause();
+    if (pause > kMaxPause) co_return;
+    const runtime::Instant end = env_.now() + pause;
+    while (readers_left_ != 0 || has_requests())
+      if (!co_await changed_.wait_until(end)) break;
+    if (readers_left_ != 0 || !has_requests() || ended_) co_return;
+    paused_ = false;
+    device->resume();
+    start_reading();
+    co_await env_.executor().sleep(kBetweenPauses);
   }
 }
 
@@ -34,10 +54,9 @@ Task<Result<KernelState>> Session::hand_over() {
     context_.passthrough->cache().resume();
     co_return fail(Errc::busy, "a copy to the passthrough cache has not stopped within 5 s: try again");
   }
-  paused_ = true;
-  device->pause();
   KernelState out;
   const runtime::Instant deadline = env_.now() + kAnsweredWithin;
+  co_await pause_reading(device);
   for (pass_on_lock_waits(); readers_left_ != 0 || !pending_.empty(); pass_on_lock_waits())
     if (!co_await changed_.wait_until(deadline)) {
       take_back();

@@ -7,6 +7,7 @@
 #include "access/fuse/detail/context.h"
 #include "client/loans.h"
 #include "runtime/backoff.h"
+#include "runtime/pausable_device.h"
 #include "runtime/scope.h"
 #include "runtime/sync.h"
 
@@ -65,6 +66,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   void lend_after(const Request& request, const Reply& reply);
   void report_operation(const Request& request, std::optional<client::OperationSample> sample);
   void pass_on_lock_waits();
+  Task<void> pause_reading(runtime::PausableDevice* device);
   Task<void> initialise(Request request);
   Result<void> prepare_queues(const fuse_init_in& in);
   Task<void> open_queues(Result<void> prepared);
