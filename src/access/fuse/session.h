@@ -35,6 +35,9 @@ struct ThreadIdentity {
   std::string program;            // as the thread names itself, so it must grant no rights
 };
 
+// The system call in which a thread sleeps. It is not known while the thread runs.
+enum class SystemCall : u8 { not_yet_known, read, seek, other };
+
 // A thread that makes system calls on the mount, as a program does. It stops when this object is destroyed.
 class MountCaller {
  public:
@@ -85,9 +88,8 @@ struct SessionOptions {
   std::function<std::unique_ptr<MountCaller>(u64 node, u32 generation)> refresh;
   // The same for KernelCaches::wait_for_writes.
   std::function<std::unique_ptr<MountCaller>(u64 node, u32 generation)> lock_inode;
-  // Returns true if the thread sleeps in a system call that only reads, and nothing while it runs. May block.
-  // Empty: no read waits for earlier writes.
-  std::function<std::optional<bool>(u32 thread)> is_reading;
+  // May block. Empty: no read waits for earlier writes.
+  std::function<SystemCall(u32 thread)> system_call_of;
   // Awaited when umount(8) is about to unmount without its helper. May be empty.
   std::function<runtime::Task<Result<void>>()> before_unmount;
   // Told of each operation that a program has waited for. Must be quick. May be empty.

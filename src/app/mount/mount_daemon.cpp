@@ -222,7 +222,7 @@ void connect_session_options(Mount& mount) {
   session.groups_of = groups_of_thread;
   session.identity_of = identity_of_thread;
   session.is_being_killed = [](u32 thread) { return is_ending(thread).value_or(false); };
-  session.is_reading = is_in_read;
+  session.system_call_of = system_call_of;
   session.walk_to = [&mount](std::vector<std::string> names) {
     return start_walk(mount.options.mount, mount.device, std::move(names));
   };

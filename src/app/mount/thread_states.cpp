@@ -2,10 +2,10 @@
 
 #include <signal.h>
 #include <sys/syscall.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <cstdlib>
 #include <filesystem>
 #include <iterator>
@@ -15,6 +15,7 @@
 #include <fmt/format.h>
 
 #include "app/process/process.h"
+#include "base/log.h"
 
 namespace claudefs::app {
 namespace {
@@ -117,21 +118,31 @@ std::optional<bool> is_ending(u32 thread) {
   return has_ended || has_kill || (exits && exits_by_signal(thread));
 }
 
-std::optional<bool> is_read_call(const std::string& call) {
+access::fuse::SystemCall parse_system_call(const std::string& text) {
+  using enum access::fuse::SystemCall;
   constexpr std::array kReads{SYS_read,    SYS_pread64,   SYS_readv,         SYS_preadv,
                               SYS_preadv2, SYS_io_submit, SYS_io_uring_enter};
-  constexpr int kLseekOf32Bits = 19;  // on x86-64, `readv` has that number too
-  if (call.starts_with("running")) return std::nullopt;
-  std::istringstream fields(call);
+  constexpr int kFieldsToStack = 7;  // six arguments precede the stack pointer
+  if (text.starts_with("running")) return not_yet_known;
+  std::istringstream fields(text);
   int number = -1;
-  u64 first = 0, second = 0, third = 0;
-  if (!(fields >> number >> std::hex >> first >> second >> third)) return false;
-  return std::ranges::count(kReads, number) != 0 &&
-         (number != kLseekOf32Bits || static_cast<u32>(third) != SEEK_END);
+  u64 stack = 0;
+  fields >> number >> std::hex;
+  for (int i = 0; i < kFieldsToStack; ++i) fields >> stack;
+  if (!fields || stack <= UINT32_MAX) return other;  // a 32-bit program has other numbers
+  if (number == SYS_lseek) return seek;
+  return std::ranges::count(kReads, number) != 0 ? read : other;
 }
 
-std::optional<bool> is_in_read(u32 thread) {
-  return is_read_call(text_of(fmt::format("/proc/{}/syscall", thread)));
+access::fuse::SystemCall system_call_of(u32 thread) {
+  static std::atomic_flag has_warned;
+  const Result<std::string> text = read_file(fmt::format("/proc/{}/syscall", thread));
+  if (text) return parse_system_call(*text);
+  const bool is_refused =
+      text.error().code == Errc::access_denied || text.error().code == Errc::not_permitted;
+  if (is_refused && !has_warned.test_and_set())
+    log::warn("mount", "without CAP_SYS_PTRACE, reads do not wait for earlier writes: see docs/limits.md");
+  return access::fuse::SystemCall::other;
 }
 
 bool ignores_signal(u32 thread, int signal) {

@@ -215,6 +215,16 @@ TEST_F(KernelFilesTest, pages_may_be_zeroed_from_a_raise_until_a_wait_or_a_write
   EXPECT_FALSE(a.fs->kernel_may_zero_pages(file));
 }
 
+TEST_F(KernelFilesTest, an_append_does_not_hide_the_pages_that_a_killed_writer_may_have_zeroed) {
+  write_remotely(3, "two");
+  ASSERT_TRUE(write(a, local, 0, "O"));
+  notices_of(AttributesFor::status);
+  ASSERT_EQ(read(a, local), "Onetwo");
+  ASSERT_TRUE(a.fs->kernel_may_zero_pages(file));
+  ASSERT_TRUE(cluster.run(a, a.fs->write(local, 6, Buffer::copy_of("three"), true)));
+  EXPECT_EQ(std::ranges::count(notices_of(AttributesFor::read), "pages"), 1);
+}
+
 TEST_F(KernelFilesTest, the_last_writer_takes_along_the_pages_that_it_may_have_zeroed) {
   const HandleId reader = open(a, file, reading());
   write_remotely(3, "two");

@@ -8,7 +8,8 @@ namespace {
 constexpr runtime::Duration kMinPoll = std::chrono::microseconds(100);
 constexpr runtime::Duration kMaxPoll = std::chrono::milliseconds(5);  // a write may wait out an outage
 constexpr runtime::Duration kOpenTimeout = std::chrono::seconds(1);   // the root's shard may be down
-// Ends the deadlock if an `lseek` is mistaken for a read, as when /proc is of another PID namespace.
+// A call that holds the lock for so long waits for its request, and so has zeroed its pages. Or it is an
+// `lseek` that was mistaken for a read, because /proc is of another PID namespace.
 constexpr runtime::Duration kReadTimeout = std::chrono::seconds(5);
 
 Task<void> wait_and_tell(client::FileSystem* fs, client::HandleId handle,
@@ -17,30 +18,36 @@ Task<void> wait_and_tell(client::FileSystem* fs, client::HandleId handle,
   done->set();
 }
 
-Task<std::optional<bool>> is_reading(Context& context, u32 thread) {
-  if (thread == 0 || !context.options.is_reading) co_return false;
-  std::optional<bool> answer;
-  co_await context.env.offload().run([&] { answer = context.options.is_reading(thread); });
-  co_return answer;
+// The thread goes to sleep soon after it has queued its request.
+Task<SystemCall> system_call_of(Context& context, u32 thread) {
+  if (thread == 0 || !context.options.system_call_of) co_return SystemCall::other;
+  const runtime::Instant deadline = context.env.now() + kReadTimeout;
+  runtime::Backoff poll{kMinPoll, kMaxPoll};
+  while (context.env.now() < deadline) {
+    SystemCall call = SystemCall::other;
+    co_await context.env.offload().run([&] { call = context.options.system_call_of(thread); });
+    if (call != SystemCall::not_yet_known) co_return call;
+    co_await context.env.executor().sleep(poll.next());
+  }
+  co_return SystemCall::other;
 }
 
 }  // namespace
 
-// `lseek` sends the same request while it holds the inode's lock. So the wait runs by itself, and the request
-// joins it only if its caller is known to read.
-Task<void> delay_read(Context& context, client::HandleId handle, u32 thread) {
+// `lseek` sends the same request while it holds the inode's lock. So an unknown caller only starts the wait,
+// after which the kernel may cache the attributes again.
+Task<void> delay_read(Context& context, InodeId inode, client::HandleId handle, u32 thread) {
+  const SystemCall call = co_await system_call_of(context, thread);
+  if (call == SystemCall::seek) co_return;
   const auto done = std::make_shared<runtime::Event>(context.env.executor());
   context.scope->spawn(wait_and_tell(&context.fs, handle, done));
-  const runtime::Instant deadline = context.env.now() + kReadTimeout;
-  runtime::Backoff poll{kMinPoll, kMaxPoll};
-  while (!done->is_set() && context.env.now() < deadline) {
-    const std::optional<bool> reads = co_await is_reading(context, thread);
-    if (reads == false) co_return;
-    (void)co_await done->wait_until(reads ? deadline : context.env.now() + poll.next());
-  }
-  if (!done->is_set())
+  const auto found = context.inode_locks_began.find(inode);
+  const runtime::Instant now = context.env.now();
+  const runtime::Instant deadline =
+      (found != context.inode_locks_began.end() ? found->second : now) + kReadTimeout;
+  if (call == SystemCall::read && now < deadline && !co_await done->wait_until(deadline))
     log::warn("fuse", "a read stops waiting for a call that has locked its file",
-              {log::kv("thread", thread)});
+              {log::kv("inode", inode.value)});
 }
 
 Task<bool> Session::wait_for_writes(InodeId inode, u32 generation) {
@@ -48,20 +55,22 @@ Task<bool> Session::wait_for_writes(InodeId inode, u32 generation) {
   if (ended_ || paused_ || env_.now() < inode_locks_resume_) co_return false;
   const std::unique_ptr<MountCaller> caller =
       context_.options.lock_inode(context_.node_of(inode), generation);
-  const runtime::Instant deadline = env_.now() + kOpenTimeout;
+  if (caller == nullptr) co_return false;
+  const runtime::Instant began = context_.inode_locks_began[inode] = env_.now();
+  const auto is_late = [&] { return !caller->has_opened_node() && env_.now() >= began + kOpenTimeout; };
   runtime::Backoff poll{kMinPoll, kMaxPoll};
-  while (caller != nullptr && !caller->has_ended() && !ended_ && !paused_) {
-    if (!caller->has_opened_node() && env_.now() >= deadline) {
-      inode_locks_resume_ = env_.now() + inode_lock_backoff_.next();
-      log::warn("fuse", "the mount point does not answer, so reads and locks do not wait for earlier writes",
-                {log::kv("inode", inode.value)});
-      co_return false;
-    }
+  while (!caller->has_ended() && !ended_ && !paused_ && !is_late())
     co_await env_.executor().sleep(poll.next());
+  context_.inode_locks_began.erase(inode);
+  const bool has_ended = caller->has_ended();
+  if (has_ended) {
+    inode_lock_backoff_.reset();
+  } else if (is_late()) {
+    inode_locks_resume_ = env_.now() + inode_lock_backoff_.next();
+    log::warn("fuse", "the mount point does not answer, so reads and locks do not wait for earlier writes",
+              {log::kv("inode", inode.value)});
   }
-  if (caller == nullptr || !caller->has_ended()) co_return false;
-  inode_lock_backoff_.reset();
-  co_return true;
+  co_return has_ended;
 }
 
 }  // namespace claudefs::access::fuse::detail

@@ -41,7 +41,7 @@ Task<Result<Reply>> getattr(Context& context, Request request) {
   client::Inode inode = co_await attributes_now(context, request.node());
   detail::Shown shown = co_await update_kernel(context, std::move(inode), purpose);
   if (reads && context.fs.kernel_may_zero_pages(shown.inode.id)) {
-    co_await delay_read(context, client::HandleId{in.fh}, request.header.pid);
+    co_await delay_read(context, shown.inode.id, client::HandleId{in.fh}, request.header.pid);
     shown.may_cache = false;
   }
   co_return attributes_reply(context, shown);
