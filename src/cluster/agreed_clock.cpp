@@ -125,6 +125,8 @@ i64 AgreedClock::agreed_offset() {
     const std::size_t middle = sorted_.size() / 2;
     const i64 earliest = middle == 0 ? std::numeric_limits<i64>::min() : sorted_[middle - 1];
     trusted_ = std::clamp(own, earliest, sorted_[middle]);
+    if (own - *trusted_ > Duration(std::chrono::minutes(1)).count())
+      CFS_PROBE(cluster_clock_overruled, "a node's clock is far ahead of the one that most nodes agree on");
   }
   return *trusted_;
 }

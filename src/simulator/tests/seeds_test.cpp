@@ -74,7 +74,7 @@ TEST_F(Seeds, mixed_load) {
 // that was prepared by a clock that was ahead.
 TEST_F(Seeds, that_once_found_bugs) {
   expect_reached({draw_dense_plan(4), draw_dense_plan(34), draw_plan(9), draw_plan(71), draw_plan(115)},
-                 {"cluster_clock_doubted", "data_sealed_at_once", "meta_transaction_given_up"});
+                 {"cluster_clock_overruled", "data_sealed_at_once", "meta_transaction_given_up"});
 }
 
 // The bugs were: a notice that voids the answer to the kernel's question; a client that ends while it answers
