@@ -107,7 +107,15 @@ def contention(lab: Lab) -> Fault:
     with lab.pg.fresh_mount(node=2) as other:
         mounts = (lab.pg.mount, other)
         Path(other, "jobs/output").mkdir(parents=True)
-        with repeating(lambda turn: Path(mounts[turn % 2], f"jobs/output/{turn}").touch(), 0.001):
+
+        def change_and_list(turn: int) -> None:
+            """Changes alone would share the directory's lease."""
+            path = Path(mounts[turn % 2], "jobs/output/file")
+            path.touch()
+            path.unlink()
+            os.listdir(f"{mounts[1 - turn % 2]}/jobs/output")
+
+        with repeating(change_and_list, 0.001):
             yield "contention", "Clients compete for the directory /jobs/output in the volume default"
 
 

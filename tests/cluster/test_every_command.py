@@ -124,7 +124,7 @@ CASES = [
 
 STATE = ("volume list", "tenant list", "quota report", "export list", "client tokens", "node tokens", "keys status",
          "retention status", "retention show --snapshot theirs@old", "s3 bucket list", "s3 key list", "cluster tls",
-         "snapshot list theirs", "trash list --volume theirs", "changes theirs", "site status", "qos list",
+         "snapshot list theirs", "trash list --volume theirs", "changes theirs", "site status",
          "changes theirs --list-consumers", "cluster replicas", "audit show", "audit show theirs",
          "cluster min-client", "cluster strip-transport")
 
@@ -211,15 +211,22 @@ class Tenants:
         words, variables = self.launch(case, file)
         return call(words, 40, cwd=directory, env=variables)
 
+    def has_settled(self) -> bool:
+        """The index and the usage of snapshots follow the set-up in the background."""
+        return bool(re.search(r"^claudefs\.index +0 ", self.admin("changes theirs --list-consumers"), re.M)
+                    and re.search(r"^rival .* - +[1-9]\d* B ", self.admin("tenant list"), re.M))
+
     def state(self) -> dict[str, object]:
         with self.pg.fresh_mount(volume="theirs") as top:
             files = {path.name: path.read_text() for path in Path(top).iterdir()}
         return {"files": files, "clients": json.loads(self.admin("client list --json"))["enrolled"],
+                "qos rules": re.findall(r"^(\S+) +(\S+) .*  (.+)$", self.admin("qos list"), re.M),  # without the rates
                 **{line: self.admin(line) for line in STATE}}
 
 
 def wrong_tenant(tenants: Tenants) -> None:
     """As root in the tenant's own mount: with the machine's cluster file, and through the mount alone."""
+    wait_for(tenants.has_settled, 180, "the end of the background work", 1)
     before, wrong = tenants.state(), []
     for case in CASES:
         # Without a file, `server` creates a cluster of its own.

@@ -140,10 +140,10 @@ def released_client(pg: Playground, executable: str) -> None:
     top.mkdir()
     admin(pg, "qos set --volume default --max-ops 100 --max-write 2MiB")
     must([executable, "mount", pg.address(1), str(top), "--cluster", pg.cluster_file], env=clean_environment(pg.work))
-    Path(pg.work, "input").write_bytes(noise("released", 24 * MIB))
+    Path(pg.work, "input").write_bytes(noise("released", 64 * MIB))
     time.sleep(3)
-    # The last batch, of up to 256 creates, is admitted before it is paid for. It must be a small part of the job.
-    for script, seconds in (("for i in $(seq 6000); do : >$i; done; sync .", 60), ("cp ../input .; sync input", 12)):
+    # The last batch of creates or writes is admitted before it is paid for. It must be a small part of the job.
+    for script, seconds in (("for i in $(seq 6000); do : >$i; done; sync .", 60), ("cp ../input .; sync input", 32)):
         began = time.monotonic()
         must(["sh", "-ec", script], 120, cwd=top)
         share = seconds / (time.monotonic() - began)

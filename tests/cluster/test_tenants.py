@@ -29,8 +29,8 @@ def full_quota_is_reported(web: Gateway, mount: str) -> None:
     command(web, "tenant set a --bytes 4MiB --inodes 5")
     for where, name in (("", "a"), (mount, "")):
         rows = [row for row in json.loads(command(web, f"quota report --json {where}")) if row["kind"] == "tenant"]
-        check((rows[0]["tenant_name"], rows[0]["limit_bytes"]) == (name, 4 * MIB) and rows[0]["bytes"] >= 4 * MIB,
-              f"the report has {rows}")
+        check(any((row["tenant_name"], row["limit_bytes"]) == (name, 4 * MIB) and row["bytes"] >= 4 * MIB
+                  for row in rows), f"the report has {rows}")
     check(len(rows) == 1, "a mount shows other tenants")
     for report in ("status", "why"):
         text = web.command(report).out
