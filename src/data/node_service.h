@@ -95,6 +95,8 @@ class NodeService : public LeaderService {
   // Why this node takes no data any more, by the device at fault; empty while the device is sound. A node
   // with one device calls it `data`.
   virtual std::string disk_fault(store::DeviceClass device) const = 0;
+  // For a fault that no read or write has shown.
+  virtual void take_out_disk(store::DeviceClass device, std::string why) = 0;
   // True while clients want to write and the cluster has no space for them.
   virtual bool writers_need_space() const = 0;
   virtual ScrubReply scrub(Scrub message) = 0;

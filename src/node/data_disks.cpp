@@ -162,6 +162,11 @@ std::string DataDisks::node_fault() const {
   return has_home_ || all_fail ? fault(disks_.front()) : std::string();
 }
 
+void DataDisks::take_out(std::size_t position, std::string why) {
+  const Disk& disk = disks_[position];
+  if (joined_ != nullptr && disk.shards != nullptr) joined_->take_out(disk.number, std::move(why));
+}
+
 u64 DataDisks::taken_out() const {
   u64 count = 0;
   for (const Disk& disk : disks_)

@@ -50,6 +50,8 @@ class DataDisks {
   std::vector<Device> devices() const;
   // Why the node is out of use as a whole: its home is, or all disks are. Empty: it is not.
   std::string node_fault() const;
+  // Takes the disk at this position of the options out of service, if the node has several.
+  void take_out(std::size_t position, std::string why);
   u64 taken_out() const;  // disks that failed since open(), and losses of arena files
 
  private:
@@ -78,7 +80,7 @@ class DataDisks {
   std::vector<Disk> disks_;  // never changes its size
   Logs logs_;
   std::unique_ptr<store::ShardStore> shards_;
-  const data::ShardDisks* joined_ = nullptr;  // the same, if the node has several disks
+  data::ShardDisks* joined_ = nullptr;  // the same, if the node has several disks
 };
 
 }  // namespace claudefs::node

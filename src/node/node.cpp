@@ -17,6 +17,7 @@
 #include "node/outdated_clients.h"
 #include "node/secret_state.h"
 #include "raft/encrypted_log.h"
+#include "store/directory_loss.h"
 #include "store/inspect.h"
 #include "store/journal.h"
 #include "store/kv_uncached.h"
@@ -98,6 +99,22 @@ runtime::Task<Result<void>> Node::watch_disks() {
   fast_watch_ = std::make_unique<DiskWatch>(
       env_, nullptr, [this](store::DeviceClass) { return DeviceUse{log_bytes(), fast_total_}; });
   co_return co_await fast_watch_->add(store::DeviceClass::fast, options_.directories.fast).result();
+}
+
+runtime::Task<void> Node::watch_data_directory(std::size_t position) {
+  const store::DataDisk disk = devices_.disks[position];
+  if (disk.where.raw || !disk.superblock) co_return;
+  const std::string why =
+      co_await store::wait_for_directory_loss(&env_, disk.where.path, disk.superblock->device);
+  data_disks_->take_out(position, why);
+  const bool has_journal = position == 0 && !devices_.fast;
+  if (has_journal || devices_.disks.size() == 1) data().take_out_disk(store::DeviceClass::data, why);
+}
+
+runtime::Task<void> Node::watch_fast_directory() {
+  const std::string why =
+      co_await store::wait_for_directory_loss(&env_, options_.directories.fast, devices_.fast->device);
+  data().take_out_disk(store::DeviceClass::fast, why);
 }
 
 runtime::WallTime Node::last_stamp() const {
@@ -350,6 +367,8 @@ runtime::Task<Result<void>> Node::start_serving() {
   object_store_->start();
   background_.emplace(env_.executor());
   background_->spawn(alert_of_data_loss(*this));
+  for (std::size_t i = 0; i < devices_.disks.size(); ++i) background_->spawn(watch_data_directory(i));
+  if (devices_.fast) background_->spawn(watch_fast_directory());
   background_->spawn(keys_.run(*kv_));
   background_->spawn(sites_->run(server_.get()));
   background_->spawn(checkpoint_new_log_files(*this, nodes_));

@@ -502,6 +502,7 @@
 {"store_index_trusted_unchecked", "store: a write is acknowledged by an unchecked index row"},
 {"store_log_file_not_synced", "store: the name of a new log file is not made durable"},
 {"store_log_skips_flush", "store: the log answers before its bytes are durable"},
+{"store_misses_lost_directory", "store: a directory without its superblock stays in service"},
 {"store_nvme_reuses_during_discard", "store: units are reused while their discard is in flight"},
 {"store_nvme_trusts_atomicity", "store: an atomic table write commits a strip that is not durable"},
 {"store_partner_not_checked", "store: whatever two devices of a node are given go together"},

@@ -149,6 +149,7 @@ constexpr UnitTest kUnitTests[] = {
     {"store_device_", "test_store", "*Device*", true},
     {"store_nvme_", "test_store", "Nvme.*", true},
     {"store_zone_", "test_store", "Zones.*", true},
+    {"store_misses_lost_directory", "test_simulator", "*DataDisks.a_lost_directory*", true},
     {"store_trusts_unsynced_superblock", "test_store", "DataDisks.ASuperblockThatWasOpened*", true},
     {"store_trusts_unsynced_shard", "test_store", "*ShardStoreSim*", true},
     {"store_reader_trusts_freed_units", "test_store", "SimulatedStripReader.ASlowRead*", true},

@@ -381,6 +381,9 @@ class NodeServiceImpl final : public NodeService {
   std::string disk_fault(store::DeviceClass device) const override {
     return device == store::DeviceClass::fast ? core_->fast_disk.fault() : core_->data_disk.fault();
   }
+  void take_out_disk(store::DeviceClass device, std::string why) override {
+    (device == store::DeviceClass::fast ? core_->fast_disk : core_->data_disk).take_out(std::move(why));
+  }
   bool writers_need_space() const override { return handlers_.space().has_writers() && refuses_writes(); }
   DataFigures figures() const override { return figures_of(*core_); }
   void observe(const cluster::ClusterMap& map) override { core_->watch.observe(map, env_.now()); }

@@ -4,6 +4,8 @@
 #include <gtest/gtest.h>
 
 #include "base/log.h"
+#include "runtime/replace_file.h"
+#include "sim/run.h"
 #include "simulator/invariants.h"
 #include "simulator/stage.h"
 
@@ -71,6 +73,31 @@ TEST_P(DataDisks, a_server_goes_on_without_one) {
   stage.cluster.start_client(auditor, [](Client&) {});
   ASSERT_TRUE(stage.reach("a client comes", 1min, [&] { return auditor.ready; }));
   stage.perform(auditor, stage.workload.audit(&auditor), 10min, "all is read without another server");
+}
+
+// Writes still succeed there, but the next start would refuse the directory.
+TEST_P(DataDisks, a_lost_directory_is_reported_without_any_write) {
+  stage.start_servers();
+  Server& server = *stage.cluster.servers()[0];
+  sim::Node& machine = *server.machine;
+  const auto change = [&](runtime::Task<Result<void>> operation) {
+    EXPECT_TRUE(sim::run(stage.cluster.world(), machine, std::move(operation)).value());
+    stage.cluster.world().run_for(3s);
+  };
+  stage.cluster.world().run_for(1min);  // the cluster raises its level
+  change(
+      runtime::replace_file(&machine.disk(), "data2/superblock", *machine.file_content("data2/superblock")));
+  EXPECT_EQ(faults(), std::vector<std::string>());
+
+  change(machine.disk().remove("data2/superblock"));
+  EXPECT_EQ(faults(), std::vector<std::string>{"data2"});
+  change(
+      runtime::replace_file(&machine.disk(), "data3/superblock", *machine.file_content("data/superblock")));
+  EXPECT_EQ(faults(), (std::vector<std::string>{"data2", "data3"}));
+  EXPECT_EQ(server.node->stats().disk_fault, "");
+
+  change(machine.disk().remove(GetParam() ? "fast/superblock" : "data/superblock"));
+  EXPECT_TRUE(server.node->stats().disk_fault.contains("was removed or unmounted"));
 }
 
 }  // namespace

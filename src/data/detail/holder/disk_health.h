@@ -24,6 +24,7 @@ class DiskHealth {
   Error note_write(Error error);
   // Takes the error of a read. Damage at one place counts once, however often it is read.
   void note_read(const Error& error);
+  void take_out(std::string why);  // `why` continues a sentence that begins with the name
   bool sound() const { return fault_.empty(); }
   const std::string& fault() const { return fault_; }  // for people; empty while the disk is sound
 
@@ -32,7 +33,6 @@ class DiskHealth {
   static constexpr runtime::Duration kWithin = std::chrono::minutes(10);
 
  private:
-  void take_out(std::string why);
   bool too_many_read_errors();
   bool too_much_damage(const std::string& place);
 

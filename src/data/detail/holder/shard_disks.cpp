@@ -39,6 +39,10 @@ class ShardDisksImpl final : public ShardDisks {
   }
 
   const std::string& fault(std::size_t disk) const override { return disks_[disk]->health.fault(); }
+  void take_out(std::size_t disk, std::string why) override {
+    disks_[disk]->health.take_out(std::move(why));
+    disks_[disk]->shards->stop_sharing();
+  }
   bool judges_disks() const override { return true; }
   Result<void> index_status() const override {
     for (const auto& disk : disks_)
