@@ -32,7 +32,11 @@ struct DiskLatency {
 struct IoLatency {
   std::vector<DiskLatency> disks;
   RecentLatency store;
-  static auto fields(auto& self) { return field_list(self.disks, self.store); }
+  std::vector<RecentLatency> writes;  // for each of `disks`; empty before 0.4.0
+  static auto fields(auto& self) { return field_list(self.disks, self.store, self.writes); }
+  RecentLatency write(std::size_t disk) const {
+    return disk < writes.size() ? writes[disk] : RecentLatency{};
+  }
 };
 struct GetIoLatency {
   static constexpr u16 kMethod = 0x0262;
@@ -95,7 +99,7 @@ class IoMonitor {
   IoMonitor(runtime::Env& env, const std::vector<std::string>& directories);
   ~IoMonitor();
 
-  runtime::Env& env();  // the same environment, but reads and flushes on these devices are timed
+  runtime::Env& env();  // the same environment, but I/O on these devices is timed
   std::unique_ptr<runtime::Http> timed(std::unique_ptr<runtime::Http> store_client);
 
   IoLatency recent() const;
@@ -104,7 +108,7 @@ class IoMonitor {
 
   struct DiskWindows {
     std::string directory;
-    LatencyWindow read, flush;
+    LatencyWindow read, write, flush;
   };
 
  private:

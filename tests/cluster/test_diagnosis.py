@@ -127,7 +127,7 @@ def slow_link(lab: Lab) -> Fault:
 
 def slow_disk(lab: Lab) -> Fault:
     with large_writes(lab), throttled(lab.node.process.pid, lab.loop_disk, os.path.basename(lab.work)):
-        yield "slow_disk", f"flush on {lab.loop_disk}"
+        yield "slow_disk", f"write on {lab.loop_disk}"
 
 
 def slow_store(lab: Lab) -> Fault:

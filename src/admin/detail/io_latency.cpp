@@ -21,23 +21,27 @@ u64 microseconds_of(runtime::Duration time) { return static_cast<u64>(time.count
 
 class TimedSharedFile final : public runtime::SharedFile {
  public:
-  TimedSharedFile(runtime::SharedFilePtr file, LatencyWindow& reads)
-      : file_(std::move(file)), reads_(reads) {}
+  TimedSharedFile(runtime::SharedFilePtr file, IoMonitor::DiskWindows& disk, bool is_direct)
+      : file_(std::move(file)), disk_(disk), is_direct_(is_direct) {}
   Task<Result<std::size_t>> read_at(runtime::Env& env, u64 offset, MutableByteSpan into) const override {
-    return reads_.time_on(runtime::reactors_of(env).own_index(), &env.executor(),
-                          file_->read_at(env, offset, into), "disk read");
+    return disk_.read.time_on(runtime::reactors_of(env).own_index(), &env.executor(),
+                              file_->read_at(env, offset, into), "disk read");
   }
   Task<Result<void>> write_at(runtime::Env& env, u64 offset, std::vector<Buffer> pieces,
                               runtime::BlockDevice::WriteOptions options) const override {
-    return file_->write_at(env, offset, std::move(pieces), options);
+    Task<Result<void>> write = file_->write_at(env, offset, std::move(pieces), options);
+    if (!is_direct_) return write;
+    return disk_.write.time_on(runtime::reactors_of(env).own_index(), &env.executor(), std::move(write),
+                               "disk write");
   }
 
  private:
   const runtime::SharedFilePtr file_;
-  LatencyWindow& reads_;
+  IoMonitor::DiskWindows& disk_;
+  const bool is_direct_;
 };
 
-// Plain writes are not timed, as they usually end in the page cache.
+// Buffered writes are not timed: they end in the page cache, and the flush takes their time.
 class TimedFile : public runtime::File {
  public:
   TimedFile(std::unique_ptr<runtime::File> file, IoMonitor::DiskWindows& disk)
@@ -46,7 +50,9 @@ class TimedFile : public runtime::File {
     return disk_.read.time(file_->read_at(offset, into), "disk read");
   }
   Task<Result<void>> write_at(u64 offset, std::vector<Buffer> pieces) override {
-    return file_->write_at(offset, std::move(pieces));
+    Task<Result<void>> write = file_->write_at(offset, std::move(pieces));
+    if (!is_direct_) return write;
+    return disk_.write.time(std::move(write), "disk write");
   }
   Task<Result<void>> flush() override { return disk_.flush.time(file_->flush(), "disk flush"); }
   Task<Result<void>> flush_and_drop_cache() override { return file_->flush_and_drop_cache(); }
@@ -60,12 +66,17 @@ class TimedFile : public runtime::File {
  protected:
   const std::unique_ptr<runtime::File> file_;
   IoMonitor::DiskWindows& disk_;
+  bool is_direct_ = false;
 };
 
 class TimedDirectFile : public TimedFile, public runtime::DirectFile, public runtime::ShareableFile {
  public:
   using TimedFile::TimedFile;
-  Task<Result<void>> go_direct() override { return direct().go_direct(); }
+  Task<Result<void>> go_direct() override {
+    co_await direct().go_direct();
+    is_direct_ = true;
+    co_return Result<void>();
+  }
   Task<Result<void>> discard(u64 offset, u64 length) override { return direct().discard(offset, length); }
   Task<Result<void>> allocate_range(u64 offset, u64 length) override {
     return direct().allocate_range(offset, length);
@@ -76,7 +87,7 @@ class TimedDirectFile : public TimedFile, public runtime::DirectFile, public run
   Task<Result<bool>> is_at_its_path() override { return direct().is_at_its_path(); }
   runtime::SharedFilePtr share() override {
     runtime::SharedFilePtr shared = runtime::share(*file_);
-    return shared ? std::make_shared<TimedSharedFile>(std::move(shared), disk_.read) : nullptr;
+    return shared ? std::make_shared<TimedSharedFile>(std::move(shared), disk_, is_direct_) : nullptr;
   }
 
  private:
@@ -88,14 +99,14 @@ class TimedBlockDevice final : public TimedDirectFile, public runtime::BlockDevi
   using TimedDirectFile::TimedDirectFile;
   Limits limits() const override { return device_.limits(); }
   Task<Result<void>> write(u64 offset, std::vector<Buffer> pieces, WriteOptions options) override {
-    return device_.write(offset, std::move(pieces), options);
+    return disk_.write.time(device_.write(offset, std::move(pieces), options), "disk write");
   }
   Task<Result<void>> write_atomically(u64 offset, Buffer bytes) override {
     return disk_.flush.time(device_.write_atomically(offset, std::move(bytes)), "disk write");
   }
   Task<Result<std::vector<runtime::Zone>>> zones() override { return device_.zones(); }
   Task<Result<u64>> append(u64 zone_start, std::vector<Buffer> pieces, runtime::Lifetime lifetime) override {
-    return device_.append(zone_start, std::move(pieces), lifetime);
+    return disk_.write.time(device_.append(zone_start, std::move(pieces), lifetime), "disk write");
   }
   Task<Result<void>> manage_zone(u64 zone_start, runtime::ZoneAction action) override {
     return device_.manage_zone(zone_start, action);
@@ -234,6 +245,7 @@ IoMonitor::IoMonitor(runtime::Env& env, const std::vector<std::string>& director
   for (const std::string& directory : directories)
     disks_.push_back({directory,
                       {env.executor(), kDiskWindow, runtime::reactors_of(env).count()},
+                      {env.executor(), kDiskWindow, runtime::reactors_of(env).count()},
                       {env.executor(), kDiskWindow}});
 }
 IoMonitor::~IoMonitor() = default;
@@ -246,8 +258,10 @@ std::unique_ptr<runtime::Http> IoMonitor::timed(std::unique_ptr<runtime::Http> s
 
 IoLatency IoMonitor::recent() const {
   IoLatency out{.store = store_.recent()};
-  for (const DiskWindows& disk : disks_)
+  for (const DiskWindows& disk : disks_) {
     out.disks.push_back({disk.directory, disk.read.recent(), disk.flush.recent()});
+    out.writes.push_back(disk.write.recent());
+  }
   return out;
 }
 
@@ -260,8 +274,9 @@ void IoMonitor::collect(const std::vector<Device>& devices, MetricSet& set) cons
   for (const Device& device : devices) {
     const auto disk = std::ranges::find(disks_, device.directory, &DiskWindows::directory);
     if (disk == disks_.end()) continue;
-    for (const auto& [operation, window] : {std::pair("read", &disk->read), std::pair("flush", &disk->flush)})
-      set.histogram("claudefs_device_io_duration_seconds", "Latency of reads and flushes.",
+    for (const auto& [operation, window] :
+         {std::pair("read", &disk->read), std::pair("write", &disk->write), std::pair("flush", &disk->flush)})
+      set.histogram("claudefs_device_io_duration_seconds", "Latency of reads, direct writes and flushes.",
                     window->histogram(), {{"device", device.name}, {"operation", operation}});
   }
   set.histogram("claudefs_object_store_duration_seconds", "Latency of requests of up to 1 MiB.",

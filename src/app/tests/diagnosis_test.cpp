@@ -81,6 +81,11 @@ TEST_F(Diagnosis, BlamesADiskThatIsSlowerThanTheOthersOrSlowByAnyStandard) {
   set_flushes(0, 0);
   load.io[NodeId{3}].disks[0].read.stalled_us = 5'000'000;
   EXPECT_EQ(diagnose(status, load).at(0).evidence, "No read on /data has completed for 5.0 s.");
+  set_flushes(100, 100);
+  load.io[NodeId{1}].writes = {{2'000}};  // node 3 is older, and reports none
+  load.io[NodeId{2}].writes = {{300'000}};
+  EXPECT_EQ(diagnose(status, load).at(0).evidence,
+            "A write on /data takes 300 ms; the median of all disks is 2 ms.");
 }
 
 TEST_F(Diagnosis, NamesASlowStoreOnce) {

@@ -75,41 +75,44 @@ runtime::Duration from_microseconds(u64 count) {
 
 struct DiskOperation {
   const char* name;
-  admin::RecentLatency admin::DiskLatency::* latency;
+  admin::RecentLatency (*latency)(const admin::IoLatency& io, std::size_t disk);
 };
+constexpr DiskOperation kDiskOperations[] = {
+    {"flush", [](const admin::IoLatency& io, std::size_t disk) { return io.disks[disk].flush; }},
+    {"write", [](const admin::IoLatency& io, std::size_t disk) { return io.write(disk); }},
+    {"read", [](const admin::IoLatency& io, std::size_t disk) { return io.disks[disk].read; }}};
 
 // The lower median of the disks that have samples, so that one of two disks can stand out.
 runtime::Duration typical_latency(const admin::LoadReport& load, DiskOperation operation) {
   std::vector<u64> medians;
   for (const auto& [node, io] : load.io)
-    for (const admin::DiskLatency& disk : io.disks)
-      if (const u64 median = (disk.*operation.latency).median_us; median != 0) medians.push_back(median);
+    for (std::size_t disk = 0; disk < io.disks.size(); ++disk)
+      if (const u64 median = operation.latency(io, disk).median_us; median != 0) medians.push_back(median);
   std::ranges::sort(medians);
   return from_microseconds(medians.empty() ? 0 : medians[(medians.size() - 1) / 2]);
 }
 
 // Returns an empty string if the disk is not slow at this operation.
-std::string slow_disk_evidence(const admin::DiskLatency& disk, DiskOperation operation,
+std::string slow_disk_evidence(const admin::IoLatency& io, std::size_t disk, DiskOperation operation,
                                runtime::Duration typical) {
-  const runtime::Duration median = from_microseconds((disk.*operation.latency).median_us);
-  const runtime::Duration stalled = from_microseconds((disk.*operation.latency).stalled_us);
+  const runtime::Duration median = from_microseconds(operation.latency(io, disk).median_us);
+  const runtime::Duration stalled = from_microseconds(operation.latency(io, disk).stalled_us);
   if (stalled > kDiskStall)
-    return fmt::format("No {} on {} has completed for {}.", operation.name, disk.directory,
+    return fmt::format("No {} on {} has completed for {}.", operation.name, io.disks[disk].directory,
                        format_time_span(stalled));
   if (median < kSlowRegardless && (median < kSlowDisk || median < 5 * typical)) return "";
-  return fmt::format("A {} on {} takes {}; the median of all disks is {}.", operation.name, disk.directory,
-                     format_time_span(median), format_time_span(typical));
+  return fmt::format("A {} on {} takes {}; the median of all disks is {}.", operation.name,
+                     io.disks[disk].directory, format_time_span(median), format_time_span(typical));
 }
 
 void diagnose_disks(const admin::LoadReport& load, Problems& out) {
-  constexpr DiskOperation kFlush{"flush", &admin::DiskLatency::flush},
-      kRead{"read", &admin::DiskLatency::read};
-  const runtime::Duration typical_flush = typical_latency(load, kFlush),
-                          typical_read = typical_latency(load, kRead);
+  std::vector<runtime::Duration> typical;
+  for (const DiskOperation operation : kDiskOperations) typical.push_back(typical_latency(load, operation));
   for (const auto& [node, io] : load.io)
-    for (const admin::DiskLatency& disk : io.disks) {
-      std::string evidence = slow_disk_evidence(disk, kFlush, typical_flush);
-      if (evidence.empty()) evidence = slow_disk_evidence(disk, kRead, typical_read);
+    for (std::size_t disk = 0; disk < io.disks.size(); ++disk) {
+      std::string evidence;
+      for (std::size_t i = 0; i < typical.size() && evidence.empty(); ++i)
+        evidence = slow_disk_evidence(io, disk, kDiskOperations[i], typical[i]);
       if (!evidence.empty())
         out.push_back({"slow_disk", fmt::format("A disk of node {} is slow", node), evidence,
                        "Check its SMART data, the kernel log, and other programs that use it. If it is "
