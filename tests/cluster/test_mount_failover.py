@@ -13,7 +13,7 @@ from typing import Any
 from lib import Playground, call, check, claudefs, living, mount_metrics, must, noise, wait_for
 from snapshot_tools import admin
 
-SCENARIO = {"area": "client", "limit": 400, "gate": False}
+SCENARIO = {"area": "client", "limit": 400, "gate": True}
 
 NAMES = ("same", "mapped", "differs", "missing", "unlinked", "locked", "unlocked", "contended", "dirty", "synced",
          "idle", "renamed", "linked")

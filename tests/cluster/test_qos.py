@@ -13,7 +13,7 @@ from typing import Any
 
 from lib import Playground, call, check, claudefs, clean_environment, must, noise, note, wait_for
 
-SCENARIO = {"area": "admin", "limit": 600, "gate": False}
+SCENARIO = {"area": "admin", "limit": 600, "gate": ["throttles", "recall"]}
 
 MIB = 1 << 20
 BLOCK = 64 << 10
@@ -80,6 +80,15 @@ def measure(workload: Workload, mounts: list[str]) -> tuple[float, float]:
         seen, seconds = calls[:], time.monotonic() - began
     check(seen, "no call completed")
     return sum(amount for amount, _ in seen) / seconds, sorted(took for _, took in seen)[len(seen) * 99 // 100]
+
+
+def throttles(pg: Playground, mounts: list[str]) -> None:
+    """Checks only the upper bound, which also holds on a busy machine."""
+    admin(pg, "qos set --tenant a --max-write 1MiB")
+    time.sleep(3)
+    share = measure(writes, mounts)[0] / MIB
+    check(share < 2, f"the mounts write {share:.1f} times the cap")
+    admin(pg, "qos clear --tenant a")
 
 
 def caps(pg: Playground, mounts: list[str]) -> None:
@@ -162,7 +171,7 @@ def released_client(pg: Playground, executable: str) -> None:
 def run(context: Any) -> None:
     pg = Playground(context.work, size="2GiB").up()
     pg.wait_level()
-    if previous := os.environ.get("CLAUDEFS_PREVIOUS"):
+    if (previous := os.environ.get("CLAUDEFS_PREVIOUS")) and (not context.only or "released_client" in context.only):
         released_client(pg.admit_older_clients(), previous)
     for name in ("a", "b"):
         admin(pg, f"tenant create {name}")
@@ -170,8 +179,8 @@ def run(context: Any) -> None:
         admin(pg, f"volume create {name} tenant={name[0]}")
     mounts = [pg.mount_again(f"m{i}", node=1 + i % 3, volume=f"a{1 + i % 2}") for i in range(8)]
     other = pg.mount_again("other", volume="b1")
-    caps(pg, mounts)
-    minimum(pg, mounts, other)
-    missed_target(pg, mounts[0], other)
-    recall(pg, mounts[0], mounts[2])
+    for step, *arguments in ((throttles, mounts[:4]), (caps, mounts), (minimum, mounts, other),
+                             (missed_target, mounts[0], other), (recall, mounts[0], mounts[2])):
+        if not context.only or step.__name__ in context.only:
+            step(pg, *arguments)
     pg.destroy()
