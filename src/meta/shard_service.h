@@ -50,7 +50,8 @@ class ShardService {
   virtual void add_leader_task(LeaderTask task) = 0;
 
   // `listener` is told which inodes each answered request has changed, in shards that this node leads.
-  using ChangeListener = std::function<void(ShardId shard, const std::vector<InodeId>& inodes)>;
+  // `is_load`: these changes would be faster if they were spread over shards.
+  using ChangeListener = std::function<void(ShardId shard, const std::vector<InodeId>& inodes, bool is_load)>;
   virtual void set_change_listener(ChangeListener listener) = 0;
   // True if a client has the write lease on an inode of a shard that is led here.
   virtual bool is_held(ShardId shard, InodeId inode) const = 0;

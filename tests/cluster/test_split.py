@@ -117,7 +117,7 @@ def alone(directory, other, log):
 def run(context):
     count = context.pick(20000, 40000, 200000)
     pg = Playground(context.work).up()
-    second = pg.mount_again(options="names=sync")  # a few mounts that commit in batches would delay the split
+    second = pg.mount_again()
     first = os.path.join(pg.mount, "large")
     os.mkdir(first)
     both = [first, os.path.join(second, "large")]
@@ -125,7 +125,7 @@ def run(context):
     make(first, always)
 
     names = ["name%d" % i for i in range(count)]
-    # The second takes a commit for each name. A quick run uses both mounts only around the split (16,384 names) and the merge (4,096).
+    # A quick run uses both mounts only around the split (16,384 names) and the merge (4,096).
     by_one = context.pick(14000, 0, 0)
     with pg.fresh_mount() as fresh:
         make(os.path.join(fresh, "large"), names[:by_one])

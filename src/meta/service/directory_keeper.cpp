@@ -98,9 +98,13 @@ Task<Result<void>> check_no_replay_needs(ShardService* service, InodeId fragment
 
 }  // namespace
 
-void DirectoryKeeper::note_changes(ShardId shard, const std::vector<InodeId>& inodes) {
-  for (const InodeId inode : inodes)
-    if (may_be_directory(inode)) ++changed_[shard][inode];
+void DirectoryKeeper::note_changes(ShardId shard, const std::vector<InodeId>& inodes, bool is_load) {
+  for (const InodeId inode : inodes) {
+    if (!may_be_directory(inode)) continue;
+    Counts& counts = changed_[shard][inode];
+    ++counts.all;
+    if (is_load) ++counts.load;
+  }
 }
 
 Task<void> DirectoryKeeper::tend(ShardId shard, Term) {
@@ -132,22 +136,23 @@ static bool is_race_with_client(Errc code) {
 }
 
 Task<void> DirectoryKeeper::split_some(ShardId shard, Changes changes) {
-  u64 all = 0;
-  for (const auto& [inode, count] : changes) all += count;
+  u64 load = 0;
+  for (const auto& [inode, count] : changes) load += count.load;
   for (const auto& [id, count] : changes) {
     const Result<Inode> inode = load_directory(service_.machine(shard)->reader(), id);
     if (!inode) {
       waited_.erase(id);
       continue;
     }
-    const bool hot = count >= policy_.hot_changes && count * 2 >= all && inode->size >= policy_.hot_from;
-    if (!hot && !is_too_large(shard, *inode, count)) continue;
+    const bool hot =
+        count.load >= policy_.hot_changes && count.load * 2 >= load && inode->size >= policy_.hot_from;
+    if (!hot && !is_too_large(shard, *inode, count.all)) continue;
     waited_.erase(id);
     if (hot) CFS_PROBE(meta_directory_hot, "a directory is split because it is hot");
     const Result<void> done = co_await split(shard, id).result();
     if (done || !is_race_with_client(done.error().code))
       runtime::report_outcome("directory_split", done, shard);
-    changed_[shard].try_emplace(id, 0);  // look again: the split may have failed, or may not be enough
+    changed_[shard].try_emplace(id);  // look again: the split may have failed, or may not be enough
   }
 }
 
@@ -215,7 +220,7 @@ std::vector<InodeId> DirectoryKeeper::quiet_and_small(ShardId shard, const Chang
     const Result<Inode> inode = load_inode(state, id);
     if (!inode || !is_fragment(*inode) || is_image(inode->volume)) return true;
     const auto count = changes.find(id);
-    const bool busy = count != changes.end() && count->second >= kBusyFragment;
+    const bool busy = count != changes.end() && count->second.load >= kBusyFragment;
     if (busy || inode->size >= policy_.merge_below)
       quiet_since_.erase(id);
     else if (now - quiet_since_.try_emplace(id, now).first->second >= policy_.quiet_for)

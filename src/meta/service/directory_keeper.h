@@ -16,12 +16,16 @@ class DirectoryKeeper {
   DirectoryKeeper(ShardService& service, Coordinator& coordinator, SplitPolicy policy)
       : service_(service), coordinator_(coordinator), policy_(std::move(policy)) {}
 
-  void note_changes(ShardId shard, const std::vector<InodeId>& inodes);
+  void note_changes(ShardId shard, const std::vector<InodeId>& inodes, bool is_load);
   // Leader task.
   runtime::Task<void> tend(ShardId shard, Term term);
 
  private:
-  using Changes = std::map<InodeId, u64>;  // how many
+  struct Counts {
+    u64 all = 0;
+    u64 load = 0;  // those that can make a range hot
+  };
+  using Changes = std::map<InodeId, Counts>;
   bool is_too_large(ShardId shard, const Inode& range, u64 changes);
   runtime::Task<void> split_some(ShardId shard, Changes changes);
   runtime::Task<void> merge_some(ShardId shard, Changes changes);

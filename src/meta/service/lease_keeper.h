@@ -115,8 +115,11 @@ class LeaseKeeper {
              cluster::LeaseGrants* out);
   // For inodes that the session has made by itself, where no answer goes to it.
   void grant_made(LedShard& led, SessionId session, const std::vector<InodeId>& inodes);
-  // After a request has succeeded. Returns a directory for each change of an entry in one that many share.
-  std::vector<InodeId> note_changes(LedShard& led, SessionId session, const Claims& claims);
+  struct SharedChanges {  // a shared directory for each change of an entry, by the number of its holders
+    std::vector<InodeId> among_few, among_many;
+  };
+  // After a request has succeeded.
+  SharedChanges note_changes(LedShard& led, SessionId session, const Claims& claims);
   bool is_held(ShardId shard, InodeId inode) const;  // by a client, for writing
   std::vector<SessionId> recalled_sessions() const;
   bool may_show(const LedShard& led, SessionId session, InodeId inode) const;

@@ -103,18 +103,19 @@ bool LeaseKeeper::finish_drains(LedShard& led, const Claims& claims) {
   return true;
 }
 
-std::vector<InodeId> LeaseKeeper::note_changes(LedShard& led, SessionId session, const Claims& claims) {
+LeaseKeeper::SharedChanges LeaseKeeper::note_changes(LedShard& led, SessionId session, const Claims& claims) {
   for (const InodeId directory : claims.whole_directories(claims.changes))
     led.sharing.note_whole_change(directory);
-  std::vector<InodeId> crowded;
-  if (session == SessionId{}) return crowded;
+  SharedChanges shared;
+  if (session == SessionId{}) return shared;
   for (const EntryClaim& entry : claims.entries) {
     led.sharing.note_change(entry.directory, session, env_.now());
     const std::size_t holders = led.table.shared().holder_count(entry.directory);
-    if (holders != 0) note_contention(led, entry.directory);
-    if (holders >= kCrowd) crowded.push_back(entry.directory);
+    if (holders == 0) continue;
+    note_contention(led, entry.directory);
+    (holders < kCrowd ? shared.among_few : shared.among_many).push_back(entry.directory);
   }
-  return crowded;
+  return shared;
 }
 
 // Grants ---------------------------------------------------------------------------------------------------

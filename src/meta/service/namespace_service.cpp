@@ -84,8 +84,8 @@ void register_namespace(ShardService& service, TrashPolicy trash, SplitPolicy sp
   service.add_leader_task([own](ShardId shard, Term) { return retention::run_clock(own.get(), shard); });
 
   const auto keeper = std::make_shared<DirectoryKeeper>(service, own->coordinator(), std::move(split));
-  service.set_change_listener([own, keeper](ShardId shard, const std::vector<InodeId>& inodes) {
-    keeper->note_changes(shard, inodes);
+  service.set_change_listener([own, keeper](ShardId shard, const std::vector<InodeId>& inodes, bool is_load) {
+    keeper->note_changes(shard, inodes, is_load);
   });
   background(service, keeper, &DirectoryKeeper::tend);
 

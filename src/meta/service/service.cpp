@@ -437,9 +437,12 @@ runtime::Task<Result<Buffer>> Service::run_under_leases(cluster::ShardRequest re
   if (in_flight != in_flight_.end()) in_flight->second->admitted = guard.led()->term;
   Result<Buffer> result = co_await run(request, decoded).result();
   if (!result) co_return result;
-  const std::vector<InodeId> crowded = leases_.note_changes(*guard.led(), session, claims);
-  if (change_listener_) change_listener_(request.shard, claims.changes);
-  if (change_listener_ && !crowded.empty()) change_listener_(request.shard, crowded);
+  const LeaseKeeper::SharedChanges shared = leases_.note_changes(*guard.led(), session, claims);
+  if (change_listener_) {
+    change_listener_(request.shard, claims.changes, true);
+    change_listener_(request.shard, shared.among_many, true);
+    change_listener_(request.shard, shared.among_few, false);
+  }
   const DecodedRequest::Effect effect = decoded->effect_of(*result);
   for (const InodeId inode : effect.unlocked) leases_.lock_released(*guard.led(), inode);
   // Meanwhile another request may have put another inode behind the name: recall the leases on that one too.
