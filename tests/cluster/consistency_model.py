@@ -30,6 +30,14 @@ def cells_of(data):
     return out
 
 
+def consists_of(seen, values):
+    """Whether each byte of the cell belongs to one of the values."""
+    if seen[0] != "#":
+        return seen in values
+    choices = [bytes(CELL) if value == ZEROS else content_of(value) for value in values]
+    return all(any(one[n] == byte for one in choices) for n, byte in enumerate(bytes.fromhex(seen[1:])))
+
+
 @dataclasses.dataclass
 class Op:
     kind: str  # write, append, truncate, read, chmod, lock, create, claim, error; of a directory: see below
@@ -43,6 +51,13 @@ class Op:
     count: int = 0
     value: str = ""
     cells: list = dataclasses.field(default_factory=list)  # that a read has returned
+
+    @property
+    def is_on_mount(self):
+        return self.client.startswith("mount")
+
+    def overlaps(self, other):
+        return other.begin < self.end and other.end > self.begin
 
     def __str__(self):
         text = self.value
@@ -81,61 +96,54 @@ class FileHistory:
         latest = max(op.begin for op in changes if op.end < read.begin)
         return [op for op in changes if op.begin < read.end and op.end >= latest]
 
+    def remote_cuts(self, read):
+        """docs/limits.md: a read after another mount truncated, while the file keeps changing, unless O_DIRECT."""
+        if not read.is_on_mount or read.how == "direct" or not any(map(read.overlaps, self.writes + self.truncations)):
+            return []
+        return [op for op in self.truncations if op.client not in ("", read.client) and op.begin < read.end]
+
+    def may_miss(self, read, extension):
+        """docs/limits.md: a read during an attribute change on the same mount may miss another mount's extension."""
+        return (read.is_on_mount and extension.client != read.client
+                and any(op.client == read.client and op.overlaps(read) for op in self.attribute_changes))
+
     def wrong_cell(self, read, cell, seen):
         visible = self.visible(read, cell)
         values = {ZEROS if op.kind == "truncate" else op.value for op in visible}
         if self.is_log:  # it has no holes
             values.discard(ZEROS)
-        if seen[0] == "#":
-            choices = [bytes(CELL) if value == ZEROS else content_of(value) for value in values]
-            is_right = all(any(one[n] == byte for one in choices) for n, byte in enumerate(bytes.fromhex(seen[1:])))
-        else:
-            is_right = seen in values
-        if is_right:
-            return None
+        if consists_of(seen, values):
+            return
         shown = [op for op in self.by_cell[cell] if op.value == seen]
-        return Violation(f"cell {cell} is {'zeros' if seen == ZEROS else 'stale or wrong'}", [read, *visible, *shown])
+        old = {op.value for cut in self.remote_cuts(read) for op in self.by_cell[cell] if op.begin < cut.end}
+        yield Violation(f"cell {cell} is {'zeros' if seen == ZEROS else 'stale or wrong'}", [read, *visible, *shown],
+                        is_exempt=consists_of(seen, values | old))
 
     def too_short(self, read):
         end = read.at + len(read.cells)
         if len(read.cells) == read.count:
-            return None
+            return
         cuts = [op for op in self.truncations if op.at <= end and op.begin < read.end]
         last_cut = max(op.end for op in cuts)
         for op in reversed(self.writes + self.truncations):
             if op.at + op.count > end and last_cut < op.begin and op.end < read.begin:
-                return Violation("a read is short", [read, op])
-        return None
+                yield Violation("a read is short", [read, op], is_exempt=self.may_miss(read, op))
 
     def too_long(self, read):
         last = read.at + len(read.cells) - 1
         if not read.cells:
-            return None
+            return
         cut = max((op for op in self.truncations if op.at <= last and op.end < read.begin), key=lambda op: op.begin)
-        if any(op.at + op.count > last and op.end > cut.begin and op.begin < read.end
-               for op in self.writes + self.truncations):
-            return None
-        return Violation("a read goes beyond the end", [read, cut])
-
-    def is_exempt(self, read):
-        """The two exceptions of docs/limits.md that this workload can meet."""
-        def overlaps(op):
-            return op.begin < read.end and op.end > read.begin
-
-        if not read.client.startswith("mount"):
-            return False
-        if any(overlaps(op) and op.client == read.client for op in self.attribute_changes):
-            return True
-        is_cut = any(op.client not in ("", read.client) and op.begin < read.end for op in self.truncations)
-        return is_cut and any(map(overlaps, self.writes + self.truncations))
+        if not any(op.at + op.count > last and op.end > cut.begin and op.begin < read.end
+                   for op in self.writes + self.truncations):
+            yield Violation("a read goes beyond the end", [read, cut],
+                            is_exempt=any(op.at <= last and op.end > cut.begin for op in self.remote_cuts(read)))
 
     def check(self, read):
-        if found := self.too_short(read):
-            return found
-        for cell, seen in enumerate(read.cells, read.at):
-            if found := self.wrong_cell(read, cell, seen):
-                return found
-        return self.too_long(read)
+        """One of the read's violations. An exempt one never hides another."""
+        cells = (self.wrong_cell(read, cell, seen) for cell, seen in enumerate(read.cells, read.at))
+        found = itertools.chain(self.too_short(read), *cells, self.too_long(read))
+        return min(found, key=lambda violation: violation.is_exempt, default=None)
 
 
 def place_appends(ops):
@@ -216,4 +224,4 @@ def violations(history):
             file = FileHistory(ops)
             for read in ops:
                 if read.kind == "read" and (found := file.check(read)):
-                    yield dataclasses.replace(found, is_exempt=file.is_exempt(read))
+                    yield found

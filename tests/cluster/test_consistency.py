@@ -70,6 +70,49 @@ def model():
             ("one winner", [write(0, "won", kind="claim"), write(0, "won", kind="claim")]),
             ("failed", [write(0, "EIO", kind="error")])):
         check(promise in found(*wrong), f"'{promise}' is not found, but '{found(*wrong)}'")
+    model_exceptions()
+
+
+def model_exceptions():
+    """Each history has one wrong read, from time 10 to 11. Only the kinds that the manual lists are exempt."""
+    here, there = "mount0", "mount1"
+
+    def change(kind, client, begin, at=0, value=""):
+        return Op(kind, "f", begin, begin + 1, client, at=at, count=int(kind == "write"), value=value)
+
+    def read(cells, how="pread", client=here):
+        return Op("read", "f", 10, 11, client, how=how, count=3, cells=list(cells))
+
+    written = [change("write", there, 0, 0, "o"), change("write", there, 2, 0, "x"), change("write", there, 2, 1, "y")]
+    chmod, cut, busy = change("chmod", here, 10), change("truncate", there, 4, 1), change("write", here, 10, 0, "w")
+    regrown = change("write", there, 6, 1, "z")
+    exempt = {
+        "short beside a chmod": [chmod, read("x")],
+        "short beside a truncation": [change("truncate", here, 10, 2), read("x")],
+        "zeros past the end": [cut, busy, read("x0")],
+        "old bytes past the end": [cut, busy, read("xy")]}
+    refused = {
+        "stale beside a chmod": [chmod, read("oy")],
+        "zeros beside a chmod": [chmod, read("0y")],
+        "long beside a chmod": [chmod, read("xy0")],
+        "short and stale beside a chmod": [chmod, read("o")],
+        "short of its own mount's write": [change("write", here, 0, 1, "v"), chmod, read("x")],
+        "short after a chmod": [change("chmod", here, 8), read("x")],
+        "short beside a remote chmod": [change("chmod", there, 10), read("x")],
+        "short after a truncation": [cut, busy, read("")],
+        "zeros before the end": [cut, busy, read("0")],
+        "zeros where the file has grown again": [cut, regrown, busy, read("x0")],
+        "bytes that nobody wrote": [cut, busy, read("x?")],
+        "old bytes, then bytes that nobody wrote": [cut, busy, read("xy?")],
+        "bytes written since the truncation": [cut, regrown, change("write", there, 8, 1, "v"), busy, read("xz")],
+        "O_DIRECT zeros": [cut, busy, read("x0", how="direct")],
+        "O_DIRECT old bytes": [cut, busy, read("xy", how="direct")],
+        "the library": [cut, busy, read("x0", client="library")],
+        "a file at rest": [cut, read("x0")],
+        "a local truncation": [change("truncate", here, 4, 1), busy, read("x0")]}
+    wrong = [name for name, history in (exempt | refused).items()
+             if [each.is_exempt for each in violations(written + history)] != [name in exempt]]
+    check(not wrong, f"wrongly exempt or refused: {wrong}")
 
 
 def content_or_nothing(*path):
