@@ -8,10 +8,12 @@ import signal
 import subprocess
 import sys
 import time
+from pathlib import Path
 
 import trees
 from bad_cluster import one_line
-from lib import Failure, Playground, call, check, claudefs, clean_environment, living, must, note, tail, wait_for
+from lib import (Failure, Playground, call, check, claudefs, clean_environment, living, must, note, stop_process, tail,
+                 wait_for)
 
 SCENARIO = {"area": "client", "limit": 300, "gate": True}
 
@@ -140,6 +142,23 @@ def comes_too_late(mount, log):
     check(command.returncode != 0 and "try again" in said, "the late command ends with %d: %s" % (command.returncode, said))
 
 
+def times_out(mount, log):
+    (old,) = serving(mount)
+    path, data = Path(mount, "before-the-timeout"), os.urandom(100_000)
+    path.write_bytes(data)
+    stop_process(old)
+    try:
+        done = call([claudefs(), "mount", "--replace", "--timeout", "1", mount], 10)
+    finally:
+        os.kill(old, signal.SIGCONT)
+    one_line(done, "within 1 s", "keeps the mount", "--timeout")
+    check(done.seconds >= 1, "the command gives up after %.2f s" % done.seconds)
+    wait_for(lambda: "the mount stays with this process" in Path(log).read_text(), 20, "the end of the handover")
+    with open(os.open(path, os.O_RDONLY | os.O_DIRECT), "rb") as file:
+        check(file.read() == data, "what was written before the timeout is lost")
+    check(old in serving(mount), "the old process has ended")
+
+
 def survives(pg, bad_moment):
     """Afterwards one process serves the mount, and a program still has its file and its lock."""
     name = bad_moment.__name__
@@ -229,5 +248,5 @@ def run(context):
     pg = Playground(context.work).up()
     context.steps.run("under_load", under_load, context, pg, limit=context.pick(200, 200, 1200))
     context.steps.run("shared_file", shared_file, pg, limit=200)
-    for bad_moment in (two_at_once, command_is_killed, new_process_is_killed, comes_too_late):
+    for bad_moment in (two_at_once, command_is_killed, new_process_is_killed, comes_too_late, times_out):
         context.steps.run(bad_moment.__name__, survives, pg, bad_moment, limit=120)
