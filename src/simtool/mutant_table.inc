@@ -71,6 +71,7 @@
 {"client_steps_overtake_copy", "client: the source of a copy goes before the copy is durable"},
 {"client_steps_overtake_spanning", "client: steps overtake a move into their shard"},
 {"client_stream_overtakes_itself", "client: bytes written again while they are committed are taken along with that commit"},
+{"client_takes_late_size_for_truncation", "client: a reply with an old size shortens an extension"},
 {"client_takes_unknown_for_absent", "client: in a new directory, a name that may have changed is called absent"},
 {"client_times_overtake_bytes", "client: times that are set during a write-back are committed before earlier bytes"},
 {"client_truncate_keeps_dirty", "client: buffered bytes survive a truncation"},

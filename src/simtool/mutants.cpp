@@ -68,6 +68,7 @@ constexpr UnitTest kUnitTests[] = {
     {"meta_ignores_data_version", "test_access_s3", "S3MountRace.*", true},
     {"meta_ignores_preconditions", "test_access_s3", "S3Fencing.*", true},
     {"client_forgets_failed_write_back", "test_client", "FileSystemTest.ALostWriteIsTold*", true},
+    {"client_takes_late_size_for_truncation", "test_client", "KernelFilesTest.a_late_reply*", true},
     {"client_loan_keeps_writes", "test_client", "Loans.*", true},
     {"data_batch_without_hook", "test_data", "Homes.ACopyIsFound*", true},
     {"data_home_claim_ignored", "test_data", "Homes.ConcurrentWriters*", true},

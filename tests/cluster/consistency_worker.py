@@ -21,6 +21,9 @@ WHOLE = 1 << 20
 
 
 class Worker:
+    PAUSES = (0, 0, 0.001, 0.01)
+    APPENDED_CELLS = (1, 1, 3, 10)
+
     def __init__(self, setup):
         self.setup, self.top = setup, setup["top"]
         self.random = random.Random(f"{setup['seed']} {setup['process']}")
@@ -72,7 +75,7 @@ class Worker:
         self.read(kind, max(0, at - 3), count + 6)
 
     def append(self):
-        count = self.random.choice((1, 1, 3, 10))
+        count = self.random.choice(self.APPENDED_CELLS)
         with self.record("append", self.name("log"), count=count, value=self.new_value()) as op:
             self.write_to_end(content_of(op["value"], count))
 
@@ -109,7 +112,7 @@ class Worker:
                 self.opened.close()
                 self.open_files()
             self.random.choices(list(actions), list(actions.values()))[0]()
-            time.sleep(self.random.choice((0, 0, 0.001, 0.01)))
+            time.sleep(self.random.choice(self.PAUSES))
         self.opened.close()
 
 
@@ -233,6 +236,15 @@ class ShrinkingWorker(KernelWorker):
         return {self.change_or_read: 1}
 
 
+class AppendingWorker(KernelWorker):
+    """All append to one log and read it, so that replies with different sizes overtake each other."""
+    PAUSES = (0, 0, 0, 0.001)
+    APPENDED_CELLS = (1, 1, 3)
+
+    def actions(self):
+        return {self.append: 1, (lambda: self.read("log", 0, WHOLE)): 2}
+
+
 class DirectoryWorker(KernelWorker):
     """All create and remove files in one directory, so fast that their mounts share it."""
 
@@ -300,4 +312,4 @@ class LibraryWorker(Worker):
 if __name__ == "__main__":
     given = json.loads(sys.argv[1])
     {"library": LibraryWorker, "kernel": KernelWorker, "shrinking": ShrinkingWorker,
-     "directory": DirectoryWorker}[given["worker"]](given).run()
+     "appending": AppendingWorker, "directory": DirectoryWorker}[given["worker"]](given).run()

@@ -251,6 +251,11 @@ def shrinking(pg, mounts, seconds):
     return Run(pg, mounts, "shrinking", seconds).run(worker="shrinking", expected=("read", "write", "truncate"))
 
 
+def appending(pg, mounts, seconds):
+    """Each read records the whole log, so a long history would fill the memory."""
+    return Run(pg, mounts, "appending", min(seconds, 60)).run(worker="appending", expected=("read", "append"))
+
+
 def dirty_mapping(mounts):
     """New attributes make Linux write back the dirty pages of a mapping."""
     local, remote = (Path(mount, "dirty-mapping") for mount in mounts[:2])
@@ -529,7 +534,7 @@ def run(context):
     seconds = float(os.environ.get("CONSISTENCY_SECONDS") or context.pick(12, 60, 600))
     steps = {"model": model, "calm": lambda: Run(pg, mounts, "calm", seconds).run(),
              "shrinking": lambda: shrinking(pg, mounts, seconds), "dirty_mapping": lambda: dirty_mapping(mounts),
-             "extended_twice": lambda: extended_twice(mounts),
+             "extended_twice": lambda: extended_twice(mounts), "appending": lambda: appending(pg, mounts, seconds),
              "stalled_writer": lambda: stalled_writer(pg, mounts), "seeks": lambda: seeks(pg, mounts),
              "followed_log": lambda: followed_log(pg.mount, seconds),
              "protocols": lambda: protocols(pg, mounts, seconds), "linux_nfs": lambda: linux_nfs(pg, mounts, seconds),

@@ -103,6 +103,20 @@ TEST_F(KernelFilesTest, the_size_is_raised_before_the_reply_and_only_once) {
   EXPECT_EQ(notices_of(AttributesFor::read), Notices{"reply"});
 }
 
+TEST_F(KernelFilesTest, a_late_reply_does_not_shorten_an_extension) {
+  ASSERT_TRUE(write(a, local, 3, "two"));
+  ASSERT_EQ(read(a, local), "onetwo");
+  notices.clear();
+  is_page_locked = true;
+  a.fs->changed_past_kernel(file);
+  scope.spawn(
+      [](KernelFilesTest* test) -> Task<void> { (void)co_await test->getattr(AttributesFor::read); }(this));
+  cluster.world.run_for(1ms);
+  a.fs->give_size(file, 3, SizeReply::if_newest);
+  unlock_page();
+  EXPECT_EQ(notices, (Notices{"pages", "size 6", "reply"}));
+}
+
 TEST_F(KernelFilesTest, growth_through_the_kernel_needs_no_notification) {
   ASSERT_TRUE(write(a, local, 3, "two"));
   EXPECT_EQ(notices_of(AttributesFor::read), Notices{"reply"});

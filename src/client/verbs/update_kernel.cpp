@@ -88,8 +88,10 @@ Task<void> FileSystem::wait_for_earlier_writes(HandleId handle) {
 
 void FileSystem::give_size(InodeId inode, u64 size, SizeReply reply) {
   state_->lender.note_size(inode, size);
-  if (!is_in_snapshot(inode))
-    state_->kernel.files().give_size(inode, size, reply, is_size_leased(*state_, inode, size));
+  if (is_in_snapshot(inode)) return;
+  const FilePtr file = with_readers(*state_, inode);
+  const u64 newest = file != nullptr ? state_->files.visible(*file).size : size;
+  state_->kernel.files().give_size(inode, size, newest, reply, is_size_leased(*state_, inode, size));
 }
 
 void FileSystem::changed_past_kernel(InodeId inode) {

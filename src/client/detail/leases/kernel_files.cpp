@@ -42,13 +42,17 @@ Task<void> KernelFiles::invalidate_stale_later(InodeId inode) {
   if (const File* file = find(inode); file != nullptr && file->is_stale) co_await invalidate_locked(inode);
 }
 
-void KernelFiles::give_size(InodeId inode, u64 size, SizeReply reply, bool is_leased) {
+void KernelFiles::give_size(InodeId inode, u64 size, u64 newest, SizeReply reply, bool is_leased) {
   if (kernel_ == nullptr) return;
   File& file = files_[inode];
   file.min_size = reply == SizeReply::first ? size : std::min(file.min_size, size);
   file.writers_size = reply == SizeReply::first ? size : std::min(file.writers_size, size);
-  file.may_be_larger = reply == SizeReply::if_newest && (file.may_be_larger || size < file.last_size);
-  file.last_size = size;
+  // A late reply is no truncation. Taken for one, it would shorten the extension of a concurrent update().
+  const bool may_be_late =
+      reply == SizeReply::if_newest && !CFS_MUTANT(client_takes_late_size_for_truncation);
+  const u64 last_size = may_be_late ? std::max(size, std::min(newest, file.last_size)) : size;
+  file.may_be_larger = reply == SizeReply::if_newest && (file.may_be_larger || last_size < file.last_size);
+  file.last_size = last_size;
   file.may_revert |= reply == SizeReply::unconditional;
   if (reply == SizeReply::unconditional) file.raised_to = std::min(file.raised_to, size);
   file.has_size |= is_leased && size == file.min_size;

@@ -26,8 +26,9 @@ class KernelFiles {
   // The pages are invalidated before the next read, and soon in any case, because mappings send no request.
   // `version`: the pages show this data version, so reads may use them for as long as it is current.
   void mark_stale(InodeId inode, std::optional<u64> version = std::nullopt);
-  // `is_leased`: no other client can change the size without a recall.
-  void give_size(InodeId inode, u64 size, SizeReply reply, bool is_leased);
+  // `is_leased`: no other client can change the size without a recall. `newest`: the size by now,
+  // which is larger if the file has grown while the reply waited.
+  void give_size(InodeId inode, u64 size, u64 newest, SizeReply reply, bool is_leased);
   void note_short_read(InodeId inode, u64 end);
   void note_write(InodeId inode, u64 end);
   // Linux 7.3 zeroes its pages from the size that it knows up to the `offset` of a cached write, or the end

@@ -19,7 +19,7 @@ Task<void> refresh_open_file(State* state, FilePtr file) {
       file->attributes = reply->inode;
       file->extents.reset(reply->inode.data_version);
       file->unlinked = reply->inode.nlink == 0;
-      state->kernel.files().give_size(id, reply->inode.size, SizeReply::if_newest, false);
+      state->kernel.files().give_size(id, reply->inode.size, reply->inode.size, SizeReply::if_newest, false);
       state->recorder.file_changed(id);
     }
     // If the file is gone, its handles stay, and each use of them says so.
