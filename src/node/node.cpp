@@ -17,10 +17,11 @@
 #include "node/outdated_clients.h"
 #include "node/secret_state.h"
 #include "raft/encrypted_log.h"
-#include "store/directory_loss.h"
+#include "runtime/block_device.h"
 #include "store/inspect.h"
 #include "store/journal.h"
 #include "store/kv_uncached.h"
+#include "store/path_loss.h"
 #include "store/shard_store.h"
 
 namespace claudefs::node {
@@ -52,6 +53,10 @@ runtime::Task<Result<std::unique_ptr<store::Kv>>> open_default_rocks(runtime::En
   co_return store::open_rocks(env, directory, {}, std::move(cipher));
 }
 
+bool is_block_device(runtime::Env& env, const std::string& path) {
+  const auto* devices = dynamic_cast<const runtime::BlockDevices*>(&env.disk());
+  return devices != nullptr && devices->status(path) != nullptr;
+}
 }  // namespace
 
 void use_encrypted_rocks(Options& options) {
@@ -101,20 +106,28 @@ runtime::Task<Result<void>> Node::watch_disks() {
   co_return co_await fast_watch_->add(store::DeviceClass::fast, options_.directories.fast).result();
 }
 
-runtime::Task<void> Node::watch_data_directory(std::size_t position) {
-  const store::DataDisk disk = devices_.disks[position];
-  if (disk.where.raw || !disk.superblock) co_return;
-  const std::string why =
-      co_await store::wait_for_directory_loss(&env_, disk.where.path, disk.superblock->device);
+// A block device outlives its name, and reports its own removal through I/O errors.
+runtime::Task<void> Node::watch_data_path(std::size_t position) {
+  const store::DevicePath where = devices_.disks[position].where;
+  if (!devices_.disks[position].superblock || is_block_device(env_, where.path)) co_return;
+  const std::vector paths(
+      1, where.raw ? store::WatchedPath{where.path} : store::directory_with_file(where.path, "superblock"));
+  const std::string why = co_await store::wait_for_path_loss(&env_, paths);
   data_disks_->take_out(position, why);
-  const bool has_journal = position == 0 && !devices_.fast;
-  if (has_journal || devices_.disks.size() == 1) data().take_out_disk(store::DeviceClass::data, why);
+  if (devices_.disks.size() == 1) data().take_out_disk(store::DeviceClass::data, why);
 }
 
-runtime::Task<void> Node::watch_fast_directory() {
-  const std::string why =
-      co_await store::wait_for_directory_loss(&env_, options_.directories.fast, devices_.fast->device);
-  data().take_out_disk(store::DeviceClass::fast, why);
+runtime::Task<void> Node::watch_home_paths() {
+  const store::DeviceDirectories& directories = options_.directories;
+  std::vector paths{store::directory_with_file(directories.home().path, "superblock"),
+                    store::log_directory(directories.raft(), [this] { return raft_->log_files(); }),
+                    store::log_directory(directories.journal(), [this] { return journal_->files(); })};
+  const auto names = co_await env_.disk().list(directories.metadata());
+  if (names && std::ranges::count(*names, "CURRENT") != 0)  // RocksDB's; the simulated store has none
+    paths.push_back(store::directory_with_file(directories.metadata(), "CURRENT"));
+  const std::string why = co_await store::wait_for_path_loss(&env_, std::move(paths));
+  data().take_out_disk(directories.has_fast() ? store::DeviceClass::fast : store::DeviceClass::data, why);
+  raft_->disk_failed({Errc::io_error, "the disk " + why});
 }
 
 runtime::WallTime Node::last_stamp() const {
@@ -367,8 +380,8 @@ runtime::Task<Result<void>> Node::start_serving() {
   object_store_->start();
   background_.emplace(env_.executor());
   background_->spawn(alert_of_data_loss(*this));
-  for (std::size_t i = 0; i < devices_.disks.size(); ++i) background_->spawn(watch_data_directory(i));
-  if (devices_.fast) background_->spawn(watch_fast_directory());
+  for (std::size_t i = 0; i < devices_.disks.size(); ++i) background_->spawn(watch_data_path(i));
+  background_->spawn(watch_home_paths());
   background_->spawn(keys_.run(*kv_));
   background_->spawn(sites_->run(server_.get()));
   background_->spawn(checkpoint_new_log_files(*this, nodes_));

@@ -136,8 +136,8 @@ class Node {
   u64 log_bytes_wanted() const;  // how much more room they need there
   std::string fault_of(store::DeviceClass device) const;
   runtime::Task<Result<void>> watch_disks();
-  runtime::Task<void> watch_data_directory(std::size_t position);
-  runtime::Task<void> watch_fast_directory();
+  runtime::Task<void> watch_data_path(std::size_t position);
+  runtime::Task<void> watch_home_paths();
   runtime::WallTime last_stamp() const;
   runtime::Task<Result<void>> start_services();
   runtime::Task<Result<void>> start_serving();

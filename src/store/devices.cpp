@@ -273,6 +273,14 @@ Task<Result<void>> pair_devices(runtime::Env& env, DeviceDirectories directories
   co_return Result<void>();
 }
 
+// The path may lead to a bare mount point or to another device by now.
+static Task<Result<void>> update_own_superblock(runtime::Env* env, DevicePath where, Superblock superblock) {
+  const Result<void> verified = co_await verify_superblock(*env, where, superblock).result();
+  if (!verified && (verified.error().code == Errc::not_found || verified.error().code == Errc::wrong_node))
+    co_return verified;
+  co_return co_await write_superblock(*env, where, superblock).result();
+}
+
 Task<Result<Devices>> raise_format(runtime::Env& env, DeviceDirectories directories, Devices devices,
                                    u32 format) {
   // The home comes last, so that its format is never above that of a disk that is there.
@@ -280,14 +288,14 @@ Task<Result<Devices>> raise_format(runtime::Env& env, DeviceDirectories director
     DataDisk& disk = devices.disks[i];
     if (!disk.superblock || disk.superblock->format >= format) continue;
     disk.superblock->format = format;
-    const Result<void> written = co_await write_superblock(env, disk.where, *disk.superblock).result();
+    const Result<void> written = co_await update_own_superblock(&env, disk.where, *disk.superblock).result();
     // A failing disk among several holds up nothing: it gets the format when it is opened again.
     const bool is_needed = devices.disks.size() == 1 || (i == 0 && !devices.fast);
     if (!written && is_needed) co_return fail(written.error());
   }
   if (devices.fast && devices.fast->format < format) {
     devices.fast->format = format;
-    co_await write_superblock(env, directories.at(DeviceClass::fast), *devices.fast);
+    co_await update_own_superblock(&env, directories.at(DeviceClass::fast), *devices.fast);
   }
   co_return devices;
 }

@@ -21,6 +21,7 @@ constexpr u16 kVersion = 3;
 constexpr u16 kVersionWithoutDisks = 2;
 constexpr u16 kVersionLeast = 1;
 constexpr u16 kHeader = 16;
+constexpr u32 kBytesMax = 4096;
 
 // The content of version 3. It reads older ones as well.
 struct SuperblockWithDisks : Superblock {
@@ -70,7 +71,7 @@ Result<void> check(const Superblock& found, const DevicePath& where, const Owner
 Task<Result<Superblock>> load(runtime::Env& env, std::string path) {
   // Open it for writing: if the directory has become read-only, refuse it now and not at the first write.
   const std::unique_ptr<runtime::File> file = co_await env.disk().open(path, runtime::OpenMode::read_write);
-  Buffer bytes = Buffer::allocate(kSuperblockBytesMax);
+  Buffer bytes = Buffer::allocate(kBytesMax);
   const std::size_t got = co_await file->read_at(0, bytes.mutable_span());
   const auto parsed = parse_superblock(bytes.span().first(got));
   if (!parsed) co_return fail(parsed.error().code, path + ": " + parsed.error().text);

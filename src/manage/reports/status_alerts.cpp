@@ -111,7 +111,13 @@ void judge_node(StatusReport& report, std::size_t at) {
                           node.id));
   report.raw_used += node.stats.raw_used;
   report.raw_total += node.stats.raw_total;
-  if (!node.stats.disk_fault.empty())
+  if (!node.stats.disk_fault.empty() && report.map.nodes.size() == 1)
+    add_alert(
+        report, "disk_failed", Severity::warning,
+        fmt::format("node {}'s disk is out of service: {}; fix the cause and restart the node; no other "
+                    "node has a copy of its data",
+                    node.id, node.stats.disk_fault));
+  else if (!node.stats.disk_fault.empty())
     add_alert(report, "disk_failed", Severity::warning,
               fmt::format(
                   "node {}'s disk is out of service: {}; fix the cause and restart the node, or replace "

@@ -91,13 +91,10 @@ TEST_P(DataDisks, a_lost_directory_is_reported_without_any_write) {
 
   change(machine.disk().remove("data2/superblock"));
   EXPECT_EQ(faults(), std::vector<std::string>{"data2"});
-  change(
-      runtime::replace_file(&machine.disk(), "data3/superblock", *machine.file_content("data/superblock")));
-  EXPECT_EQ(faults(), (std::vector<std::string>{"data2", "data3"}));
   EXPECT_EQ(server.node->stats().disk_fault, "");
 
   change(machine.disk().remove(GetParam() ? "fast/superblock" : "data/superblock"));
-  EXPECT_TRUE(server.node->stats().disk_fault.contains("was removed or unmounted"));
+  EXPECT_TRUE(server.node->stats().disk_fault.contains("was removed"));
 }
 
 }  // namespace

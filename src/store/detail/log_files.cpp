@@ -21,7 +21,8 @@ std::optional<u32> LogFiles::number_of(std::string_view name) {
   return number;
 }
 
-std::string LogFiles::path(u32 number) const { return fmt::format("{}/{:08x}.log", directory_, number); }
+std::string LogFiles::name_of(u32 number) { return fmt::format("{:08x}.log", number); }
+std::string LogFiles::path(u32 number) const { return directory_ + "/" + name_of(number); }
 
 runtime::Task<Result<std::vector<u32>>> LogFiles::list() {
   runtime::Disk& disk = env_.disk();

@@ -31,6 +31,7 @@ class LogFiles {
   // ascending.
   runtime::Task<Result<std::vector<u32>>> list();
   std::string path(u32 number) const;
+  static std::string name_of(u32 number);
   static std::optional<u32> number_of(std::string_view name);  // "0000002a.log" gives 42
   const std::string& directory() const { return directory_; }
 

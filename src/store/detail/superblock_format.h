@@ -5,8 +5,6 @@
 
 namespace claudefs::store::detail {
 
-inline constexpr u32 kSuperblockBytesMax = 4096;
-
 Buffer encode_superblock(const Superblock& superblock);
 // Errors: corrupt, wrong_version.
 Result<Superblock> parse_superblock(ByteSpan file);
