@@ -83,7 +83,13 @@ Task<Result<void>> LevelKeeper::lead_once(ShardId shard) {
 
 Task<Result<Buffer>> LevelKeeper::finish(ShardId shard) {
   if (shard != ShardId{0}) co_return fail(Errc::invalid_argument, "shard 0 decides the level");
-  const cluster::Formats formats = cluster::formats_of(parts_.map());
+  const cluster::ClusterMap map = parts_.map();
+  cluster::Formats formats = cluster::formats_of(map);
+  for (const cluster::NodeView& node : map.nodes) {  // a failed disk may not take the new superblock
+    const std::string& fault = node.stats.disk_fault;
+    if (node.state == cluster::NodeState::up && !fault.empty() && fault != cluster::kDrains)
+      formats.away.push_back(node.id);
+  }
   const bool is_ready = formats.older.empty() && formats.away.empty();
   asked_ = asked_ || is_ready;
   co_return wire::encode(meta::FinishUpgrade::Reply{formats.newest, formats.older, formats.away});

@@ -143,10 +143,9 @@ Task<Result<void>> NodeKeys::repair() {
       co_await env_.disk().sync_directory(directory);  // the writer may have died just after its rename
       continue;
     }
-    if (!has_directories_) co_await env_.disk().make_directory(directory);
+    co_await env_.disk().make_directory(directory);
     co_await runtime::replace_file(&env_.disk(), directory + kKeyringFile, wanted);
   }
-  has_directories_ = true;
   options_.cipher->use(keys_);
   co_return Result<void>();
 }

@@ -59,7 +59,6 @@ class NodeKeys {
 
   runtime::Env& env_;
   const std::array<std::string, 2> directories_;
-  bool has_directories_ = false;  // if they are missing later, the path may be a bare mount point
   const std::string cluster_secret_;
   const KeyOptions options_;
   bool is_empty_node_ = false;

@@ -273,7 +273,7 @@ Task<Result<void>> pair_devices(runtime::Env& env, DeviceDirectories directories
   co_return Result<void>();
 }
 
-// The path may lead to a bare mount point or to another device by now.
+// A raw device's path may lead to another one by now.
 static Task<Result<void>> update_own_superblock(runtime::Env* env, DevicePath where, Superblock superblock) {
   const Result<void> verified = co_await verify_superblock(*env, where, superblock).result();
   if (!verified && (verified.error().code == Errc::not_found || verified.error().code == Errc::wrong_node))

@@ -16,6 +16,7 @@
 #include <bit>
 
 #include "base/log.h"
+#include "runtime/pinned_directories.h"
 #include "runtime/shared_semaphore.h"
 #include "runtime/thread_lock.h"
 #include "store/detail/rocks_files.h"
@@ -48,7 +49,12 @@ std::array<RowsRead, 64> rows_read;
 std::atomic<u64> write_cpu_nanoseconds = 0;  // also for a metric
 
 Error error_of(const rocksdb::Status& status, const std::string& directory) {
-  const std::string text = directory + ": " + status.ToString();
+  std::string text = status.ToString();
+  const std::string pinned = runtime::pinned_path(directory);
+  for (std::size_t at = 0; pinned != directory && (at = text.find(pinned, at)) != text.npos;
+       at += directory.size())
+    text.replace(at, pinned.size(), directory);
+  text = directory + ": " + text;
   // RocksDB has no code for a lock that is taken. Its message then begins so, and the path comes behind it.
   // In other errors the path may contain the word "lock" too.
   const std::string_view message = status.getState() == nullptr ? "" : status.getState();
@@ -386,7 +392,7 @@ class RocksKv final : public RocksReader, public Rewritable {
   }
   runtime::Task<Result<void>> verify(std::string file) override {
     auto status = std::make_shared<rocksdb::Status>();
-    co_await env_.offload().run([db = db_, path = directory_ + file, known = checksum_of(file), status] {
+    co_await env_.offload().run([db = db_, path = db_->GetName() + file, known = checksum_of(file), status] {
       *status = known.empty() ? verify_blocks(*db->GetEnv(), path) : verify_whole(*db->GetEnv(), path, known);
     });
     if (status->ok()) co_return Result<void>();
@@ -400,7 +406,8 @@ class RocksKv final : public RocksReader, public Rewritable {
   runtime::Task<Result<std::vector<KvFile>>> stale_files() override {
     auto status = std::make_shared<rocksdb::Status>();
     auto found = std::make_shared<std::vector<KvFile>>();
-    co_await env_.offload().run([directory = directory_, version = cipher_ ? cipher_->version() : 0, found,
+    co_await env_.offload().run([directory = db_->GetName(), version = cipher_ ? cipher_->version() : 0,
+                                 found,
                                  status] { *status = detail::find_stale_files(directory, version, *found); });
     if (!status->ok()) co_return fail(error_of(*status, directory_));
     co_return std::move(*found);
@@ -492,15 +499,16 @@ Result<std::unique_ptr<Kv>> open_database(runtime::Env& env, const std::string& 
   rocksdb::Options options = options_for(wanted);
   options.env = files.get();
   options.create_if_missing = !read_only;
+  const std::string path = runtime::pinned_path(directory);
   rocksdb::DB* raw = nullptr;
 #if ROCKSDB_MAJOR >= 11  // it has no overloads for a raw pointer
   std::unique_ptr<rocksdb::DB> opened;
-  const rocksdb::Status status = read_only ? rocksdb::DB::OpenForReadOnly(options, directory, &opened)
-                                           : rocksdb::DB::Open(options, directory, &opened);
+  const rocksdb::Status status = read_only ? rocksdb::DB::OpenForReadOnly(options, path, &opened)
+                                           : rocksdb::DB::Open(options, path, &opened);
   raw = opened.release();
 #else
-  const rocksdb::Status status = read_only ? rocksdb::DB::OpenForReadOnly(options, directory, &raw)
-                                           : rocksdb::DB::Open(options, directory, &raw);
+  const rocksdb::Status status =
+      read_only ? rocksdb::DB::OpenForReadOnly(options, path, &raw) : rocksdb::DB::Open(options, path, &raw);
 #endif
   if (!status.ok()) return fail(error_of(status, directory));
   std::shared_ptr<rocksdb::DB> db(raw, [files](rocksdb::DB* open) { delete open; });

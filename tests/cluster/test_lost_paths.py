@@ -1,12 +1,13 @@
 """A node's directories or logs vanish while it runs: it says so, and acknowledges nothing that a restart would lose."""
 import os
+import signal
 import subprocess
 from pathlib import Path
 
-from lib import Playground, call, check, claudefs, clean_environment, must, noise, wait_for
+from lib import Playground, call, check, claudefs, clean_environment, must, noise, stop_process, wait_for
 from test_several_disks import Node
 
-SCENARIO = {"area": "disks", "limit": 400, "gate": ["unused_disk", "unmounted"]}
+SCENARIO = {"area": "disks", "limit": 400, "gate": ["unused_disk", "replaced"]}
 
 
 def wait_for_loss(pg, path):
@@ -31,26 +32,34 @@ def unused_disk(work):
     pg.destroy()
 
 
-def unmounted(work):
-    """The only node's disk leaves an empty mount point behind, and returns."""
-    pg = Playground(work, "unmounted", nodes=1, size="1GiB").up()
+def checksums(directory):
+    return must(["find", directory, "-print", "-type", "f", "-exec", "cksum", "{}", "+"]).out
+
+
+def replaced(work):
+    """A bare mount point or a copy takes the place of the only node's disk. Both it and the disk stay intact."""
+    pg = Playground(work, "replaced", nodes=1, size="1GiB").up()
     pg.wait_level()
-    data, content = Path(pg.data(1)), noise("before", 300_000)
-    check(is_stored(f"{pg.mount}/before", content), "the first write fails")
-    server = pg.node_pid(1)
-    disk = data.rename(f"{data}.disk")
-    data.mkdir()
-    wait_for_loss(pg, data)
-    check(not is_stored(f"{pg.mount}/after", b"after", 3), "the node still acknowledges writes")
-    call(["timeout", "3", claudefs(), "keys", "rotate", "--cluster", pg.cluster_file])
-    check(not os.listdir(data), f"the node has written {os.listdir(data)} to the mount point")
-    disk.rename(data)
-    check(pg.node_pid(1) == server, "the node has ended")
-    pg.kill(1)
-    pg.start(1)
-    pg.wait_whole(60)
-    with pg.fresh_mount() as fresh:
-        check(Path(fresh, "before").read_bytes() == content, "the file has changed")
+    data = Path(pg.data(1))
+    for name, script in (("bare", "mkdir $1"), ("copy", "cp -a $0 $1")):
+        other, content = Path(work, name), noise(name, 300_000)
+        check(is_stored(f"{pg.mount}/{name}", content), "the first write fails")
+        stop_process(pg.node_pid(1))
+        must(["sh", "-c", script, data, other])
+        disk = data.rename(f"{data}.disk")
+        before = checksums(other.rename(data))
+        os.kill(pg.node_pid(1), signal.SIGCONT)
+        wait_for_loss(pg, data)
+        check(not is_stored(f"{pg.mount}/after", b"after", 3), "the node still acknowledges writes")
+        call(["timeout", "3", claudefs(), "keys", "rotate", "--cluster", pg.cluster_file])
+        pg.kill(1)
+        check(checksums(data) == before, f"{name}: the node has changed what took its disk's place")
+        data.rename(other)
+        disk.rename(data)
+        pg.start(1)
+        pg.wait_whole(60)
+        with pg.fresh_mount() as fresh:
+            check(Path(fresh, name).read_bytes() == content, "the file has changed")
     pg.destroy()
 
 
@@ -89,6 +98,6 @@ def backing_file(work):
 
 
 def run(context):
-    for step in (unused_disk, unmounted, parts_of_the_fast_device, backing_file):
+    for step in (unused_disk, replaced, parts_of_the_fast_device, backing_file):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, context.work, limit=300)

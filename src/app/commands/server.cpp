@@ -28,6 +28,7 @@
 #include "manage/reports/text.h"
 #include "meta/nodes.h"
 #include "runtime/block_device.h"
+#include "runtime/pinned_directories.h"
 
 namespace claudefs::app {
 namespace {
@@ -169,17 +170,21 @@ Result<void> check_are_different(const store::DeviceDirectories& directories) {
   return {};
 }
 
+Result<void> lock_and_pin(const std::string& directory, const std::string& kind) {
+  TRY(lock_directory_for_life(directory, kind + " directory " + directory));
+  return runtime::pin_directory(directory);
+}
+
 // Locks the directories, so that no other server uses them while this process lives.
 Result<void> lock_directories(store::DeviceDirectories& directories) {
   TRY(check_are_different(directories));
   for (const store::DevicePath& disk : directories.data_disks()) {
     if (directories.unusable.contains(disk.path)) continue;
-    const Result<void> locked = disk.raw ? lock_device_for_life(disk.path)
-                                         : lock_directory_for_life(disk.path, "data directory " + disk.path);
+    const Result<void> locked = disk.raw ? lock_device_for_life(disk.path) : lock_and_pin(disk.path, "data");
     if (!locked) TRY(do_without(directories, disk.path, locked.error()));
   }
   if (!directories.has_fast()) return {};
-  return lock_directory_for_life(directories.fast, "fast directory " + directories.fast);
+  return lock_and_pin(directories.fast, "fast");
 }
 
 runtime::Task<Result<void>> pair(runtime::Reactor& reactor, const ServerOptions& server) {

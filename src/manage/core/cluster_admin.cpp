@@ -37,11 +37,11 @@ Result<void> check_ready(const cluster::Formats& formats) {
                 fmt::format("these nodes run an older release: {}. Upgrade them, then try again",
                             fmt::join(formats.older, ", ")));
   if (!formats.away.empty())
-    return fail(
-        Errc::unavailable,
-        fmt::format("these nodes do not answer: {}. Start them with the new release, then try again; or "
-                    "wait: a day after the upgrade the cluster goes on without them",
-                    fmt::join(formats.away, ", ")));
+    return fail(Errc::unavailable,
+                fmt::format("these nodes have a failed disk or do not answer: {}. Start them with the new "
+                            "release, then try again; or "
+                            "wait: a day after the upgrade the cluster goes on without them",
+                            fmt::join(formats.away, ", ")));
   return {};
 }
 

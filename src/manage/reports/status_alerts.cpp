@@ -111,28 +111,24 @@ void judge_node(StatusReport& report, std::size_t at) {
                           node.id));
   report.raw_used += node.stats.raw_used;
   report.raw_total += node.stats.raw_total;
-  if (!node.stats.disk_fault.empty() && report.map.nodes.size() == 1)
-    add_alert(
-        report, "disk_failed", Severity::warning,
-        fmt::format("node {}'s disk is out of service: {}; fix the cause and restart the node; no other "
-                    "node has a copy of its data",
-                    node.id, node.stats.disk_fault));
-  else if (!node.stats.disk_fault.empty())
+  const auto advice = [&report](const std::string& with_other_nodes) {
+    return report.map.nodes.size() > 1
+               ? with_other_nodes
+               : "fix the cause and restart the node: no other node has a copy of its data";
+  };
+  if (!node.stats.disk_fault.empty())
     add_alert(report, "disk_failed", Severity::warning,
-              fmt::format(
-                  "node {}'s disk is out of service: {}; fix the cause and restart the node, or replace "
-                  "the disk and start "
-                  "the node with an empty directory{}",
-                  node.id, node.stats.disk_fault, report.devices[at].size() > 1 ? " (--pair-devices)" : ""));
+              fmt::format("node {}'s disk is out of service: {}; {}", node.id, node.stats.disk_fault,
+                          advice(fmt::format("fix the cause and restart the node, or replace the disk and "
+                                             "start the node with an empty directory{}",
+                                             report.devices[at].size() > 1 ? " (--pair-devices)" : ""))));
   else
     for (const admin::Device& device : report.devices[at])
       if (!device.fault.empty())
         add_alert(
             report, "disk_failed", Severity::warning,
-            fmt::format(
-                "node {} runs without its disk {}: {}; replace it (--pair-devices), or remove it from the "
-                "node's configuration",
-                node.id, device.directory, device.fault),
+            fmt::format("node {} runs without its disk {}: {}; {}", node.id, device.directory, device.fault,
+                        advice("replace it (--pair-devices), or remove it from the node's configuration")),
             device.directory);
   judge_space(report, at);
 }
@@ -212,7 +208,10 @@ bool any_node(const StatusReport& report, cluster::NodeState state) {
 bool is_starting(const StatusReport& report) {
   const bool settled = report.shards_without_leader == 0 && report.storage.unchecked.empty() &&
                        report.storage.behind.empty() && !any_node(report, cluster::NodeState::unknown);
-  return !settled && report.longest_up < kStartSeconds && !any_node(report, cluster::NodeState::down);
+  const bool has_failed_disk = std::ranges::any_of(
+      report.map.nodes, [](const cluster::NodeView& node) { return !node.stats.disk_fault.empty(); });
+  return !settled && !has_failed_disk && report.longest_up < kStartSeconds &&
+         !any_node(report, cluster::NodeState::down);
 }
 
 std::string state_of(const StatusReport& report, bool clocks_agree) {

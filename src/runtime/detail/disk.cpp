@@ -14,6 +14,7 @@
 #include "runtime/detail/device_file.h"
 #include "runtime/detail/disk_file.h"
 #include "runtime/disk_stats.h"
+#include "runtime/pinned_directories.h"
 #include "runtime/reactors.h"
 
 namespace claudefs::runtime::detail {
@@ -77,8 +78,9 @@ int list_names(const std::string& path, std::vector<std::string>& names) {
 
 Task<Result<std::unique_ptr<File>>> UringDisk::open(std::string path, OpenMode mode) {
   constexpr mode_t kOwnerOnly = 0600;
+  const PathAt at = pinned_at(path);
   const int got = co_await loop_.submit([&](io_uring_sqe* sqe) {
-    io_uring_prep_openat(sqe, AT_FDCWD, path.c_str(), flags_of(mode), kOwnerOnly);
+    io_uring_prep_openat(sqe, at.directory, at.path.c_str(), flags_of(mode), kOwnerOnly);
   });
   if (got < 0) co_return fail_errno(-got, "open " + path);
   if (struct stat about{};
@@ -101,19 +103,22 @@ DiskRing& ring_for_transfer(Env& env, SharedFileBytes& counted, u64 bytes) {
 }
 
 Task<Result<void>> UringDisk::remove(std::string path) {
+  const PathAt at = pinned_at(path);
   int status = co_await loop_.submit(
-      [&](io_uring_sqe* sqe) { io_uring_prep_unlinkat(sqe, AT_FDCWD, path.c_str(), 0); });
+      [&](io_uring_sqe* sqe) { io_uring_prep_unlinkat(sqe, at.directory, at.path.c_str(), 0); });
   if (status == -EISDIR) {
     status = co_await loop_.submit(
-        [&](io_uring_sqe* sqe) { io_uring_prep_unlinkat(sqe, AT_FDCWD, path.c_str(), AT_REMOVEDIR); });
+        [&](io_uring_sqe* sqe) { io_uring_prep_unlinkat(sqe, at.directory, at.path.c_str(), AT_REMOVEDIR); });
   }
   if (status < 0) co_return fail_errno(-status, "remove " + path);
   co_return Result<void>();
 }
 
 Task<Result<void>> UringDisk::rename(std::string from, std::string to) {
+  const PathAt source = pinned_at(from), target = pinned_at(to);
   const int status = co_await loop_.submit([&](io_uring_sqe* sqe) {
-    io_uring_prep_renameat(sqe, AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), 0);
+    io_uring_prep_renameat(sqe, source.directory, source.path.c_str(), target.directory, target.path.c_str(),
+                           0);
   });
   if (status < 0) co_return fail_errno(-status, "rename " + from + " to " + to);
   co_return Result<void>();
@@ -122,7 +127,7 @@ Task<Result<void>> UringDisk::rename(std::string from, std::string to) {
 Task<Result<void>> UringDisk::make_directory(std::string path) {
   while (path.size() > 1 && path.back() == '/') path.pop_back();
   int error = 0;
-  co_await offload_.run([&] { error = make_directories(path); });
+  co_await offload_.run([&] { error = make_directories(pinned_path(path)); });
   if (error != 0) co_return fail_errno(error, "make the directory " + path);
   co_return Result<void>();
 }
@@ -130,14 +135,15 @@ Task<Result<void>> UringDisk::make_directory(std::string path) {
 Task<Result<std::vector<std::string>>> UringDisk::list(std::string path) {
   std::vector<std::string> names;
   int error = 0;
-  co_await offload_.run([&] { error = list_names(path, names); });
+  co_await offload_.run([&] { error = list_names(pinned_path(path), names); });
   if (error != 0) co_return fail_errno(error, "list " + path);
   co_return names;
 }
 
 Task<Result<void>> UringDisk::sync_directory(std::string path) {
+  const PathAt at = pinned_at(path);
   const int got = co_await loop_.submit([&](io_uring_sqe* sqe) {
-    io_uring_prep_openat(sqe, AT_FDCWD, path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0);
+    io_uring_prep_openat(sqe, at.directory, at.path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0);
   });
   if (got < 0) co_return fail_errno(-got, "open the directory " + path);
   const Descriptor directory(got);
@@ -169,7 +175,7 @@ Task<Result<DiskSpace>> UringDisk::space(std::string path) {
   int error = 0;
   bool is_root = false;
   co_await offload_.run([&] {
-    if (::statvfs(path.c_str(), &about) < 0) error = errno;
+    if (::statvfs(pinned_path(path).c_str(), &about) < 0) error = errno;
     is_root = is_real_root();
   });
   if (error != 0) co_return fail_errno(error, "get the free space of " + path);
