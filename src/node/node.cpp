@@ -214,6 +214,8 @@ runtime::Task<Result<void>> Node::open_stores() {
   data_disks_ = std::make_unique<DataDisks>(env_, devices_.disks, !directories.has_fast());
   co_await size_devices();
   co_await keys_.prepare(*client_);
+  const std::array stores{directories.metadata(), directories.raft(), directories.journal()};
+  for (const std::string& directory : stores) co_await env_.disk().make_directory(directory);
   kv_ = co_await options_.open_kv(env_, directories.metadata());
   nodes_ = co_await cluster::NodeList::open(*kv_, options_.spec);
   nodes_->on_change([this] { publish_view(); });

@@ -8,8 +8,7 @@
 
 namespace claudefs::runtime {
 
-// Holds for the life of the process, and for paths that begin with this text. Call it before other threads
-// use files.
+// Holds for the life of the process, and for paths that begin with this text.
 Result<void> pin_directory(std::string path);
 
 struct PathAt {  // the arguments of openat(2)

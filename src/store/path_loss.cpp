@@ -15,25 +15,44 @@ namespace {
 
 constexpr runtime::Duration kPathCheckInterval = std::chrono::seconds(1);
 
-// Returns the lost path, if any. `original` is null in the simulator, which opens no directories.
-runtime::Task<std::optional<std::string>> find_lost_path(runtime::Env* env, const WatchedPath* watched,
-                                                         runtime::File* original, u64 round) {
-  if (auto* file = dynamic_cast<runtime::DirectFile*>(original)) {
-    const Result<bool> is_there = co_await file->is_at_its_path();
-    if (is_there && !*is_there) co_return watched->path;
-  }
-  const std::vector<std::string> names = watched->required();
-  if (names.empty()) co_return std::nullopt;
-  const std::set<std::string> due{names.back(), names[round % names.size()]};
-  for (const std::string& name : due) {
-    std::string path = watched->path + "/" + name;
-    const auto opened = co_await env->disk().open(path, runtime::OpenMode::read_only);
-    const bool is_missing = !opened && opened.error().code == Errc::not_found;
-    // The node itself may have removed it meanwhile.
-    if (is_missing && std::ranges::count(watched->required(), name) != 0) co_return path;
-  }
-  co_return std::nullopt;
+// A path that is no longer accessible may be covered by another mount.
+runtime::Task<bool> has_left_its_path(runtime::File* original) {
+  auto* const file = dynamic_cast<runtime::DirectFile*>(original);
+  if (file == nullptr) co_return false;
+  const Result<bool> is_there = co_await file->is_at_its_path();
+  co_return is_there ? !*is_there : is_there.error().code == Errc::access_denied;
 }
+
+struct PathCheck {
+  runtime::Task<std::optional<std::string>> find_lost_path() {
+    if (co_await has_left_its_path(original.get())) co_return watched.path;
+    if (co_await has_left_its_path(last_file.get()) && is_required(last_name))
+      co_return watched.path + "/" + last_name;
+    const std::vector<std::string> names = watched.required();
+    if (names.empty()) co_return std::nullopt;
+    const std::set<std::string> due{names.back(), names[round++ % names.size()]};
+    for (const std::string& name : due) {
+      std::string path = watched.path + "/" + name;
+      auto opened = co_await disk->open(path, runtime::OpenMode::read_only);
+      if (!opened && opened.error().code == Errc::not_found && is_required(name)) co_return path;
+      if (!opened || watched.replaces_files || name != names.back() || name == last_name) continue;
+      last_name = name;
+      last_file = std::move(*opened);
+    }
+    co_return std::nullopt;
+  }
+  // The node itself may remove a file during the check.
+  bool is_required(const std::string& name) const {
+    return std::ranges::count(watched.required(), name) != 0;
+  }
+
+  runtime::Disk* disk;
+  WatchedPath watched;
+  std::unique_ptr<runtime::File> original;  // null in the simulator, which opens no directories
+  std::string last_name;
+  std::unique_ptr<runtime::File> last_file;
+  u64 round = 0;
+};
 
 }  // namespace
 
@@ -42,25 +61,29 @@ WatchedPath directory_with_file(std::string directory, std::string name) {
 }
 
 WatchedPath log_directory(std::string directory, std::function<std::vector<LogFileInfo>()> files) {
-  return {std::move(directory), [files = std::move(files)] {
+  return {std::move(directory),
+          [files = std::move(files)] {
             std::vector<std::string> names;
             for (const LogFileInfo& file : files()) names.push_back(detail::LogFiles::name_of(file.number));
             return names;
-          }};
+          },
+          false};
 }
 
 runtime::Task<std::string> wait_for_path_loss(runtime::Env* env, std::vector<WatchedPath> paths) {
-  std::vector<std::unique_ptr<runtime::File>> originals;
-  for (const WatchedPath& watched : paths) {
+  std::vector<PathCheck> checks;
+  for (WatchedPath& watched : paths) {
     auto opened = co_await env->disk().open(watched.path, runtime::OpenMode::read_only);
-    originals.push_back(opened ? std::move(*opened) : nullptr);
+    checks.push_back({&env->disk(), std::move(watched), opened ? std::move(*opened) : nullptr});
   }
-  for (u64 round = 0;; ++round) {
+  for (;;) {
     co_await runtime::sleep_until_round(env->executor(), kPathCheckInterval);
-    for (std::size_t i = 0; i < paths.size() && !CFS_MUTANT(store_misses_lost_directory); ++i)
-      if (const std::optional<std::string> lost =
-              co_await find_lost_path(env, &paths[i], originals[i].get(), round))
-        co_return fmt::format("has lost {}, which was removed, unmounted or replaced", *lost);
+    for (PathCheck& check : checks) {
+      const std::optional<std::string> lost = co_await check.find_lost_path();
+      if (lost && !CFS_MUTANT(store_misses_lost_directory))
+        co_return fmt::format("has lost {}, which was removed, unmounted, replaced or made inaccessible",
+                              *lost);
+    }
   }
 }
 

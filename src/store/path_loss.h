@@ -15,6 +15,7 @@ struct WatchedPath {
   std::string path;  // of a directory or file that the node never replaces
   // The files that the directory must have now. The last is checked every second, the others in turn.
   std::function<std::vector<std::string>()> required = [] { return std::vector<std::string>(); };
+  bool replaces_files = true;  // the node itself does
 };
 WatchedPath directory_with_file(std::string directory, std::string name);
 WatchedPath log_directory(std::string directory, std::function<std::vector<LogFileInfo>()> files);

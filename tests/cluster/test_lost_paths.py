@@ -40,9 +40,8 @@ def replaced(work):
     """A bare mount point or a copy takes the place of the only node's disk. Both it and the disk stay intact."""
     pg = Playground(work, "replaced", nodes=1, size="1GiB").up()
     pg.wait_level()
-    data = Path(pg.data(1))
-    for name, script in (("bare", "mkdir $1"), ("copy", "cp -a $0 $1")):
-        other, content = Path(work, name), noise(name, 300_000)
+    for name, part, script in (("bare", "", "mkdir $1"), ("copy", "", "cp -a $0 $1"), ("meta", "meta", "cp -a $0 $1")):
+        data, other, content = Path(pg.data(1), part), Path(work, name), noise(name, 300_000)
         check(is_stored(f"{pg.mount}/{name}", content), "the first write fails")
         stop_process(pg.node_pid(1))
         must(["sh", "-c", script, data, other])
@@ -66,10 +65,11 @@ def replaced(work):
 def parts_of_the_fast_device(work):
     """The other nodes continue, and fill the emptied node again."""
     pg = Playground(work, "parts", size="1GiB", fast_size="512MiB").up()
-    scripts = {"/raft": "rm -f $0/*.log", "/journal": "rm -r $0", "/meta": "rm -f $0/*",
-               "": "cp -a $0 $0.copy; mv $0 $0.old && mv $0.copy $0"}
-    for number, (part, script) in enumerate(scripts.items()):
-        must(["sh", "-c", script, pg.fast(1) + part])
+    scripts = ("rm -f $0/raft/*.log", "rm -r $0/journal", "rm -f $0/meta/*",
+               "cp -a $0 $0.copy; mv $0 $0.old && mv $0.copy $0",
+               "sleep 3; for log in $0/raft/*.log; do cp $log $log.copy && mv $log.copy $log; done")
+    for number, script in enumerate(scripts):
+        must(["sh", "-c", script, pg.fast(1)])
         wait_for(lambda: pg.status()["nodes"][0]["disk_fault"], 30, f"a failed disk after `{script}`")
         check(is_stored(f"{pg.mount}/{number}", noise(number, 100_000)), "the other nodes take no write")
         pg.kill(1)

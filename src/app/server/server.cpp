@@ -27,6 +27,7 @@
 #include "node/log_damage.h"
 #include "node/node.h"
 #include "runtime/kernel_tls.h"
+#include "runtime/pinned_directories.h"
 #include "runtime/rounds.h"
 #include "search/service.h"
 #include "store/inspect.h"
@@ -124,6 +125,14 @@ Result<node::OwnStoreCredentials> own_store_credentials(runtime::Env& env, const
     return fail(Errc::not_configured, fmt::format("--store-credentials {}: {}", path, source.error().text));
   return
       [kept = std::make_shared<RenewedCredentials>(env, *source, std::nullopt)] { return kept->current(); };
+}
+
+// The stores' directories exist only after their device was formatted and checked.
+runtime::Task<Result<std::unique_ptr<store::Kv>>> pin_stores_then(
+    store::DeviceDirectories directories, runtime::Task<Result<std::unique_ptr<store::Kv>>> open) {
+  const std::array paths{directories.metadata(), directories.raft(), directories.journal()};
+  for (const std::string& path : paths) co_await runtime::pin_directory(path);
+  co_return co_await std::move(open).result();
 }
 
 std::vector<std::string> device_paths(const store::DeviceDirectories& directories) {
@@ -276,6 +285,10 @@ runtime::Task<Result<void>> serve(runtime::Reactor& reactor, ServerOptions optio
   admin::ActivityTable activity(reactor.env());
   admin::IoMonitor io(reactor.env(), device_paths(options.directories));
   node::Options settings = node_options(options, reactor.on_io_uring());
+  settings.open_kv = [open = settings.open_kv, directories = options.directories](runtime::Env& env,
+                                                                                  std::string path) {
+    return pin_stores_then(directories, open(env, std::move(path)));
+  };
   settings.open_http = [&io](runtime::Env& env,
                              runtime::HttpOptions http) -> Result<std::unique_ptr<runtime::Http>> {
     TRY_ASSIGN(std::unique_ptr<runtime::Http> client, runtime::Http::create(env, std::move(http)));

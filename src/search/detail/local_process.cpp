@@ -11,6 +11,7 @@
 #include <filesystem>
 
 #include "bootstrap/host.h"
+#include "runtime/pinned_directories.h"
 #include "search/detail/job.h"
 #include "search/service.h"
 
@@ -132,14 +133,15 @@ Task<JobOutcome> run_job(runtime::Env& env, std::string directory, Job job, runt
 
 Task<void> make_private_directory(runtime::Env& env, std::string path) {
   int error = 0;
-  co_await env.offload().run([&] { error = ::mkdir(path.c_str(), 0700) == 0 ? 0 : errno; });
+  co_await env.offload().run(
+      [&] { error = ::mkdir(runtime::pinned_path(path).c_str(), 0700) == 0 ? 0 : errno; });
   if (error != 0 && error != EEXIST) co_return fail_errno(error, path);
   co_return Result<void>();
 }
 
 runtime::Task<void> remove_tree(runtime::Env& env, std::string path) {
   std::error_code ignored;  // the next sweep tries again
-  co_await env.offload().run([&] { std::filesystem::remove_all(path, ignored); });
+  co_await env.offload().run([&] { std::filesystem::remove_all(runtime::pinned_path(path), ignored); });
 }
 
 Task<Manifest> load_manifest(runtime::Env& env, std::string index) {
