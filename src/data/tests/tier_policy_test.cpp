@@ -183,8 +183,10 @@ TEST(Tier, PinnedContentIsKeptWhereItMoves) {
   StoredChunks others;
   rig.write_file("others", noises(300, 90'000, 1000), others);
   rig.world.run_for(90s);
-  rig.make_room_short();
-  rig.world.run_for(5min);
+  for (int round = 0; round < 10; ++round) {  // each evicts only a part of what may leave
+    rig.make_room_short();
+    rig.world.run_for(2min);
+  }
   EXPECT_GT(rig.bytes_away(others), 0u);
   EXPECT_EQ(rig.bytes_away(left), 0u);
 }
