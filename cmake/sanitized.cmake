@@ -22,7 +22,7 @@ foreach(module ${CLAUDEFS_SANITIZED_MODULES})
   target_link_libraries(asan_${module} PRIVATE cfs_${module})
   target_compile_options(asan_${module} PRIVATE ${light_optimisation} -g0 -fsanitize=address -DCLAUDEFS_SANITIZED=1
     "$<FILTER:$<TARGET_PROPERTY:cfs_${module},COMPILE_OPTIONS>,INCLUDE,ignore-exceptions>"
-    "SHELL:-mllvm -fast-isel" "SHELL:-mllvm -optimize-regalloc=false" "SHELL:-mllvm -no-stack-coloring")
+    "SHELL:-mllvm -fast-isel" "SHELL:-mllvm -no-stack-coloring")
   add_library(asan_${module}_objects INTERFACE)
   target_link_libraries(asan_${module}_objects INTERFACE $<TARGET_OBJECTS:asan_${module}> cfs_${module})
 endforeach()

@@ -36,8 +36,9 @@ if(CLAUDEFS_SANITIZE)
     add_compile_options(-fno-sanitize=null,alignment,object-size,vptr,function)
   endif()
   if(CMAKE_CXX_COMPILER_ID STREQUAL Clang AND CMAKE_BUILD_TYPE STREQUAL Debug)
-    # The checks triple the code. LLVM's simple code generator saves a quarter of the build, and keeps every check.
-    add_compile_options("SHELL:-mllvm -fast-isel" "SHELL:-mllvm -optimize-regalloc=false")
+    # The checks triple the code. LLVM's fast instruction selector shortens the build, and keeps every check.
+    # Its fast register allocator omits reloads in optimised landing pads, which every cold read passes.
+    add_compile_options("SHELL:-mllvm -fast-isel")
     # With -fast-isel, stack colouring can give two live objects the same slot.
     add_compile_options("SHELL:-mllvm -no-stack-coloring")
   endif()
