@@ -2,6 +2,7 @@
 // whatever the store does. Method: a cluster of fakes with real services, and a store in memory that a test
 // can let fail.
 #include "base/crc32c.h"
+#include "data/detail/tier/stored_segments.h"
 #include "data/tests/tier_rig.h"
 
 namespace claudefs::data::tier_test {
@@ -493,6 +494,18 @@ TEST(Tier, AClientDoesNotBelieveTheStore) {
   LongFile file;
   file.gets.spoils = true;
   file.read_alone();
+}
+
+// A read does not show this, because it verifies each chunk again.
+TEST(Tier, ADamagedSegmentIsNotCached) {
+  Rig rig;
+  int taken = 0;
+  runtime::Scope scope(rig.env.executor());
+  scope.spawn(take_if_good(rig.env, SegmentId{1}, noises(1, 90'000, 1).front(),
+                           [&taken](SegmentId, Buffer) { ++taken; }));
+  rig.world.run_for(1s);
+  EXPECT_EQ(scope.running(), 0u);
+  EXPECT_EQ(taken, 0);
 }
 
 TEST(Tier, ReadersOfOneLongFileShareRequests) {

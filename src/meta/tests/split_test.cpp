@@ -186,6 +186,17 @@ TEST(Split, who_asks_at_the_wrong_place_is_told) {
   d.expect_sound();
 }
 
+// The entries were copied at the prepare, so the commit would drop a later one.
+TEST(Split, no_name_is_created_while_entries_move) {
+  OneShard shard;
+  ASSERT_TRUE(shard.run(Format{}));
+  const Prepare prepare{TxnId{7}, ShardId{0}, {}, 1, {CutEntries{kRootInode, u64{1} << 32}}, {}};
+  ASSERT_EQ(shard.run(prepare)->code, Errc::ok);
+  const auto created = shard.run(Create{kRootInode, "late"});
+  ASSERT_FALSE(created);
+  EXPECT_EQ(created.error().code, Errc::busy);
+}
+
 TEST(Split, what_shrinks_comes_together) {
   Splits d(3, 2s);
   d.fill(60);
