@@ -70,7 +70,7 @@ TEST(CoreSimulation, ManyKindsOfTrouble) {
 }
 
 TEST(CoreSimulation, SeedsThatOnceFailed) {
-  for (const u64 seed : {8159u, 11487u, 15150u, 32367u, 39201u, 111697u})
+  for (const u64 seed : {3318u, 8159u, 11487u, 15150u, 32367u, 39201u, 111697u})
     ASSERT_EQ(CoreSimulator(seed, Faults::swarm(seed)).run(), "") << "seed " << seed;
 }
 

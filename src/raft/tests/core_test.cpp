@@ -515,6 +515,14 @@ TEST(Stand, OfEqualLogsTheOneThatNamesMembersCounts) {
   EXPECT_EQ(newest_of({{NodeId{1}, whole}, {NodeId{2}, lost}}), whole);
 }
 
+TEST(Stand, ALongerLogWithoutMembersCountsOnlyIfItMayBeAVoters) {
+  const Stand voter{Term{2}, {Term{2}, LogIndex{5}}, Configuration::of({NodeId{1}, NodeId{2}, NodeId{3}})};
+  const Stand longer{Term{2}, {Term{2}, LogIndex{9}}, {}};
+  EXPECT_EQ(newest_of({{NodeId{2}, voter}, {NodeId{4}, longer}}), voter);
+  EXPECT_EQ(newest_of({{NodeId{2}, voter}, {NodeId{3}, longer}}), longer);
+  EXPECT_EQ(newest_of({{NodeId{4}, longer}}), longer);
+}
+
 TEST(EntryLog, RestartsAndBacksUp) {
   EntryLog log;
   for (u64 i = 1; i <= 9; ++i) log.append(Entry{LogIndex{i}, Term{(i + 2) / 3}, EntryKind::command, {}});

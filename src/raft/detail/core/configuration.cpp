@@ -74,7 +74,16 @@ Stand newest_of(const std::map<NodeId, Stand>& told) {
     if (!same) newest = Stand{newest.term, longest->end, std::move(longest->configuration)};
     return !same;
   };
-  look([](NodeId) { return true; });
+  // A new learner knows no members until it reaches the entry that adds it. It may still have the longest
+  // log.
+  const auto names_members = [&](NodeId node) { return !told.at(node).configuration.voters.empty(); };
+  const bool any_names_members =
+      std::ranges::any_of(told, [&](const auto& each) { return names_members(each.first); });
+  look([&](NodeId node) {
+    return names_members(node) || !any_names_members || std::ranges::any_of(told, [node](const auto& each) {
+             return each.second.configuration.is_voter(node);
+           });
+  });
   constexpr int kLooksMost = 8;  // it is safe to stop after any of them
   for (int i = 0; i < kLooksMost; ++i)
     if (!look([&, members = newest.configuration](NodeId node) { return members.is_voter(node); })) break;
