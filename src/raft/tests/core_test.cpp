@@ -428,6 +428,28 @@ TEST(Core, WhoDoesNotKnowTheMembersDoesNotStand) {
   EXPECT_EQ(core.configuration().voters.size(), 2u);
 }
 
+// The longest log is that of a voter whose snapshot was cut off, so it names no members.
+TEST(Core, UnknownMembersDoNotMeanThatAnEmptyReplicaHasLeft) {
+  Core core(options(), recovered({}), kStart);
+  core.rejoin({Term{5}, {Term{4}, LogIndex{9}}, {}}, kStart);
+  grants(core);
+  EXPECT_FALSE(core.remembers());
+  EXPECT_EQ(core.log().start(), LogIndex{});
+  core.rejoin({Term{5}, {Term{4}, LogIndex{9}}, Configuration::of({kA, kB})}, kStart);
+  grants(core);
+  EXPECT_TRUE(core.remembers());
+}
+
+TEST(Core, AReplicaWithoutStateOrMembersIsNotWhole) {
+  Recovered made = recovered({Term{4}, NodeId{}});
+  made.log = EntryLog(LogIndex{9}, Term{4});
+  made.configuration = {};
+  Core core(options(), std::move(made), kStart);
+  core.rejoin({Term{4}, {Term{4}, LogIndex{9}}, {}}, kStart);
+  grants(core);
+  EXPECT_FALSE(core.remembers());
+}
+
 // Messages that a peer with a damaged disk, or a foreign program, might send: gaps between indices, terms
 // that fall.
 Message drawn_message(std::mt19937_64& random) {

@@ -9,6 +9,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "raft/core.h"
+#include "raft/detail/membership.h"
 #include "wire/codec.h"
 
 namespace claudefs::raft {
@@ -28,7 +29,7 @@ bool Core::dismiss(NodeId stranger) {
 void Core::on_dismiss(const Message& message) {
   if (role_ == Role::leader || doubts_ || message.entries.size() != 1) return;
   Result<Configuration> members = wire::decode<Configuration>(message.entries.front().data);
-  if (!members || members->voters.empty() || members->is_member(options_.self)) return;
+  if (!members || !excludes(*members, options_.self)) return;
   // A log that goes on behind it is that of a replica which was made a member again since, and others count
   // on it.
   if (LogEnd{message.log_term, message.index} < log_end() && !CFS_MUTANT(raft_late_dismissal_counts)) return;
@@ -57,8 +58,7 @@ void Core::ask_for_dismissal(NodeId node) {
 }
 
 bool Core::is_dismissed() const {
-  return needs_snapshot_ && log_.last() == log_.start() && !configuration_.voters.empty() &&
-         !configuration_.is_member(options_.self);
+  return needs_snapshot_ && log_.last() == log_.start() && excludes(configuration_, options_.self);
 }
 
 }  // namespace claudefs::raft

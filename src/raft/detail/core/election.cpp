@@ -3,6 +3,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "raft/core.h"
+#include "raft/detail/membership.h"
 
 namespace claudefs::raft {
 
@@ -85,13 +86,12 @@ void Core::rejoin(const Stand& others, Instant now) {
   if (others.term > hard_.term || (others.term == hard_.term && hard_.vote.value == 0))
     hard_ = HardState{others.term, options_.self};
   floor_ = others.end;
-  const bool belongs = others.configuration.is_member(options_.self);
-  if (belongs && members_are_unknown()) {
+  if (others.configuration.is_member(options_.self) && members_are_unknown()) {
     base_ = others.configuration;
     follow_configuration();
     start_changed_ = true;
     needs_snapshot_ = applied_ < log_.start();
-  } else if (!belongs && floor_ > log_end()) {
+  } else if (excludes(others.configuration, options_.self) && floor_ > log_end()) {
     // Nobody will send this replica the missing entries. A log that begins at the floor makes the promise
     // durable.
     CFS_PROBE(raft_rejoined_outside, "who lost its memory hears that it is no member any more");
@@ -110,7 +110,7 @@ Stand Core::stand() const {
 
 bool Core::remembers() const {
   const LogEnd durable = stand().end;
-  const bool is_filled = !needs_snapshot_ || !configuration_.is_member(options_.self);
+  const bool is_filled = !needs_snapshot_ || excludes(configuration_, options_.self);
   return !doubts_ && durable >= floor_ && hard_durable_ == hard_ && is_filled && !start_changed_ &&
          !persist_start_;
 }

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "raft/detail/host/node_host.h"
+#include "raft/detail/membership.h"
 
 namespace claudefs::raft {
 
@@ -306,7 +307,7 @@ runtime::Task<Result<void>> ReactorHost::rejoin(std::map<ShardId, Stand> others)
   for (const auto& [id, newest] : others) {
     Group& group = *find(id);
     // The group's members changed before this replica had everything again, and nobody will send it the rest.
-    const bool left_out = !group.core.remembers() && !newest.configuration.is_member(options_.self);
+    const bool left_out = !group.core.remembers() && excludes(newest.configuration, options_.self);
     if (takes_part_ && !group.core.doubts() && !left_out) continue;
     group.core.rejoin(newest, env_.now());
     mark(group);
