@@ -31,7 +31,7 @@ enum class SizeReply : u8 {
 
 enum class Refresh : u8 {
   applied,      // the kernel was seen to have the new attributes
-  ignored,      // concurrent changes made it ignore each reply
+  ignored,      // concurrent changes made it ignore each reply, or the attempt was cut short
   unavailable,  // this process cannot reach the file through its own mount
 };
 

@@ -192,6 +192,7 @@
 {"fuse_directory_in_two_places", "fuse: the kernel is not told that another mount has moved a directory"},
 {"fuse_notice_before_answer", "fuse: a notice about an inode that the kernel does not know yet is lost"},
 {"fuse_notice_overtakes_lane", "fuse: a notice does not wait for the replies of other reactors"},
+{"fuse_read_gives_up_waiting", "fuse: a read or lock proceeds although its wait for the kernel was cut short"},
 {"fuse_reader_overtakes_retry", "fuse: a reader gets passthrough before a redirected writer has retried its open"},
 {"fuse_renamed_name_stays_cached", "fuse: a path walk overtakes the invalidation of a stale renamed name"},
 {"fuse_second_try_at_once", "fuse: a program tries again before a moved directory is in place"},

@@ -321,6 +321,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_trusts_unleased_pages", "test_client", "KernelFilesTest.*", true},
     {"client_voids_new_permissions", "test_client", "KernelFilesTest.*", true},
     {"fuse_any_signal_ends_a_call", "test_access_fuse", "FuseSessionTest.ASignalEndsNoCall", true},
+    {"fuse_read_gives_up_waiting", "test_access_fuse", "CoherentReadsTest.*", true},
     {"fuse_notice_before_answer", "test_access_fuse",
      "FuseSessionTest.ANoticeAboutAnInodeThatTheKernelDoesNotKnowYetComesAgain", true},
     {"fuse_directory_in_two_places", "test_access_fuse",

@@ -18,12 +18,13 @@ import subprocess
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from consistency_model import CELL, ZEROS, Op, cells_of, content_of, violations
 from consistency_worker import KINDS, ROUND_SECONDS, WHOLE
-from lib import (HERE, IS_ROOT, ROOT, Playground, Skip, call, check, claudefs, enter_own_network, guest_command, must,
-                 processes_of, stop_process, tail, wait_for)
+from lib import (HERE, IS_ROOT, ROOT, Playground, Skip, call, check, claudefs, clean_environment, enter_own_network,
+                 guest_command, must, processes_of, stop_process, tail, wait_for)
 from s3_gateways import S3Gateway
 from snapshot_tools import snapshot
 from test_libraries import environment
@@ -379,14 +380,77 @@ def stalled_writer(pg, mounts):
         check(seen == b"r" * 2000, f"another mount's bytes read as zeros: {is_killed=}, {locks=}")
 
 
-def seeks(pg, mounts):
+def seeks(mounts):
     """`lseek` sends the request of a read while it holds the inode's lock, so it must not wait for that lock."""
     remote, local = (Path(mount, "seeks") for mount in mounts[:2])
     with open(local, "w+b", buffering=0) as file, open(remote, "ab", buffering=0) as other:
         for size in range(1, 21):
             other.write(b"r")
             check(file.seek(0, os.SEEK_END) == size, "the end is not where another mount has left it")
-    check("stops waiting" not in Path(pg.directory, "mount1.log").read_text(), "lseek has waited for itself")
+
+
+# Its buffer maps a file of a stopped mount, so it holds the inode's lock without a request.
+BLOCKED_WRITER = """
+import mmap, os, sys
+fd, source = os.open(sys.argv[1], os.O_RDWR), open(sys.argv[2], "rb")
+os.pwrite(fd, b"l" * 500, 0)
+os.fsync(fd)
+view = mmap.mmap(source.fileno(), 1, prot=mmap.PROT_READ)
+print(flush=True)
+input()
+os.pwrite(fd, view, 3000)
+"""
+
+
+def blocked_writer(pg, mounts):
+    """A read waits for an earlier write however long that takes, also while the mount is handed over."""
+    if not IS_ROOT:
+        raise Skip("needs root")
+    reading, stopped = pg.mount_again("reading"), pg.mount_again("stopped")
+    for hands_over in (False, True):
+        remote, local = (Path(mount, f"blocked-writer-{hands_over}") for mount in (mounts[0], reading))
+        Path(f"{remote}.source").write_bytes(b"l")
+        with open(local, "w+b", buffering=0) as file, ThreadPoolExecutor() as pool:
+            writer = prepared(BLOCKED_WRITER, local, f"{stopped}/{remote.name}.source")
+            pid = int(Path(pg.directory, "stopped.pid").read_text())
+            with open(remote, "ab") as other:
+                other.write(b"r" * 2000)
+            stop_process(pid)
+            try:
+                writer.stdin.write(b"\n")
+                time.sleep(0.5)
+                read = pool.submit(os.pread, file.fileno(), 2000, 500)
+                time.sleep(0.5 if hands_over else 6)
+                if hands_over:
+                    must([claudefs(), "mount", "--replace", reading], env=clean_environment(pg.work))
+                    time.sleep(0.5)
+                check(not read.done(), f"a read has overtaken an earlier write: {hands_over=}")
+            finally:
+                os.kill(pid, signal.SIGCONT)
+            check(read.result(60) == b"r" * 2000 and writer.wait(60) == 0, "the read or the write has failed")
+    pg.umount(reading)
+    pg.umount(stopped)
+
+
+def other_pid_namespace(pg, mounts):
+    """A process that takes a mount over from another PID namespace cannot recognise its own requests."""
+    if not IS_ROOT:
+        raise Skip("needs root")
+    mount = pg.mount_again("taken")
+    before = int(Path(pg.directory, "taken.pid").read_text())
+    with subprocess.Popen(["unshare", "--pid", "--fork", "sh", "-c", '"$0" mount --replace "$1" && echo && read end',
+                           claudefs(), mount], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          env=clean_environment(pg.work)) as namespace:
+        check(namespace.stdout.readline(), "the mount is not taken over")
+        wait_for(lambda: not Path(f"/proc/{before}").exists(), 20, "the end of the old process")
+        with open(f"{mount}/taken", "w+b", buffering=0) as file:
+            for size in (5000, 100, 9000, 10):
+                Path(mounts[0], "taken").write_bytes(b"r" * size)
+                check(os.pread(file.fileno(), 10000, 0) == b"r" * size, f"a read misses the size {size}")
+                check(file.seek(0, os.SEEK_END) == size, f"a seek misses the size {size}")
+        log = Path(pg.directory, "taken.log").read_text()
+        check("outside the mounter's PID namespace" in log, f"the mount does not warn: {tail(log)}")
+        must(["umount", mount])
 
 
 FOLLOWER = """
@@ -535,7 +599,9 @@ def run(context):
     steps = {"model": model, "calm": lambda: Run(pg, mounts, "calm", seconds).run(),
              "shrinking": lambda: shrinking(pg, mounts, seconds), "dirty_mapping": lambda: dirty_mapping(mounts),
              "extended_twice": lambda: extended_twice(mounts), "appending": lambda: appending(pg, mounts, seconds),
-             "stalled_writer": lambda: stalled_writer(pg, mounts), "seeks": lambda: seeks(pg, mounts),
+             "stalled_writer": lambda: stalled_writer(pg, mounts), "seeks": lambda: seeks(mounts),
+             "blocked_writer": lambda: blocked_writer(pg, mounts),
+             "other_pid_namespace": lambda: other_pid_namespace(pg, mounts),
              "followed_log": lambda: followed_log(pg.mount, seconds),
              "protocols": lambda: protocols(pg, mounts, seconds), "linux_nfs": lambda: linux_nfs(pg, mounts, seconds),
              "io_uring": lambda: over_io_uring(pg, seconds),

@@ -26,7 +26,7 @@ struct KernelState {
   Buffer init;  // the kernel's first request: what it can do
   std::vector<Known> known;
   std::vector<Directory> directories;
-  std::vector<Buffer> waiting;   // requests that are not answered: they wait for a lock
+  std::vector<Buffer> waiting;   // unanswered requests: for a lock, or before a read
   PassthroughState passthrough;  // MountHandover sends it at its end
   static auto fields(auto& self) { return field_list(self.init, self.known, self.directories, self.waiting); }
 };

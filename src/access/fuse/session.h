@@ -44,7 +44,7 @@ class MountCaller {
   virtual ~MountCaller() = default;
   virtual u32 thread() const = 0;  // 0 until it runs
   virtual bool has_ended() const = 0;
-  virtual bool has_opened_node() const { return false; }
+  virtual bool has_reached_mount() const { return false; }  // a probe: its statfs has succeeded
   virtual client::Refresh outcome() const {
     return client::Refresh::unavailable;
   }  // of a refresh that has ended
@@ -88,6 +88,8 @@ struct SessionOptions {
   std::function<std::unique_ptr<MountCaller>(u64 node, u32 generation)> refresh;
   // The same for KernelCaches::wait_for_writes.
   std::function<std::unique_ptr<MountCaller>(u64 node, u32 generation)> lock_inode;
+  // Starts a thread that calls statfs on the mount, and then enters its root. Required with either of those.
+  std::function<std::unique_ptr<MountCaller>()> probe;
   // May block. Empty: no read waits for earlier writes.
   std::function<SystemCall(u32 thread)> system_call_of;
   // Awaited when umount(8) is about to unmount without its helper. May be empty.

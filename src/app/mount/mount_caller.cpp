@@ -6,6 +6,7 @@
 #include <sched.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/vfs.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -30,7 +31,7 @@ struct MountCalls {
   std::function<void(MountCalls&, int root)> run;
   std::atomic<u32> thread = 0;
   std::atomic<bool> has_ended = false;
-  std::atomic<bool> has_opened_node = false;
+  std::atomic<bool> has_reached_mount = false;
   std::atomic<client::Refresh> outcome = client::Refresh::unavailable;
 };
 
@@ -63,6 +64,10 @@ void walk_down(const MountCalls& calls, int root, const std::vector<std::string>
   if (directory >= 0) ::close(directory);
 }
 
+// Waits for the root's attributes, to check the permission.
+bool enter_root(int root) { return ::unshare(CLONE_FS) == 0 && ::fchdir(root) == 0; }
+void leave_root() { (void)!::chdir("/"); }  // or the mount would be busy until the thread is gone
+
 // The working directory names the file system, since an O_PATH descriptor cannot.
 int open_node(int root, u64 node, u32 generation) {
   struct {
@@ -72,9 +77,9 @@ int open_node(int root, u64 node, u32 generation) {
   } handle{.node_high = static_cast<u32>(node >> 32),
            .node_low = static_cast<u32>(node),
            .generation = generation};
-  if (::unshare(CLONE_FS) != 0 || ::fchdir(root) != 0) return -1;
+  if (!enter_root(root)) return -1;
   const long file = ::syscall(SYS_open_by_handle_at, AT_FDCWD, &handle, O_PATH);
-  (void)!::chdir("/");  // or the mount would be busy until the thread is gone
+  leave_root();
   return static_cast<int>(file);
 }
 
@@ -141,7 +146,7 @@ class CallerThread final : public access::fuse::MountCaller {
   ~CallerThread() override { calls_->has_ended = true; }
   u32 thread() const override { return calls_->thread; }
   bool has_ended() const override { return calls_->has_ended; }
-  bool has_opened_node() const override { return calls_->has_opened_node; }
+  bool has_reached_mount() const override { return calls_->has_reached_mount; }
   client::Refresh outcome() const override { return calls_->outcome; }
 
  private:
@@ -155,6 +160,15 @@ std::unique_ptr<access::fuse::MountCaller> start_walk(const access::fuse::MountO
   return std::make_unique<CallerThread>(
       mount, std::move(device),
       [names = std::move(names)](MountCalls& calls, int root) { walk_down(calls, root, names); });
+}
+
+std::unique_ptr<access::fuse::MountCaller> start_probe(const access::fuse::MountOptions& mount,
+                                                       std::string device) {
+  return std::make_unique<CallerThread>(mount, std::move(device), [](MountCalls& calls, int root) {
+    struct statfs ignored{};
+    calls.has_reached_mount = ::fstatfs(root, &ignored) == 0;
+    if (enter_root(root)) leave_root();
+  });
 }
 
 std::unique_ptr<access::fuse::MountCaller> start_refresh(const access::fuse::MountOptions& mount,
@@ -172,7 +186,6 @@ std::unique_ptr<access::fuse::MountCaller> start_inode_lock(const access::fuse::
   return std::make_unique<CallerThread>(mount, std::move(device), [=](MountCalls& calls, int root) {
     const int file = open_node(root, node, generation);
     if (file < 0) return;
-    calls.has_opened_node = true;
     lock_and_unlock(file);
     ::close(file);
   });

@@ -13,6 +13,9 @@ namespace claudefs::app {
 // Returns at once. The walk follows no symbolic link, and enters no file system but `device` ("0:57").
 std::unique_ptr<access::fuse::MountCaller> start_walk(const access::fuse::MountOptions& mount,
                                                       std::string device, std::vector<std::string> names);
+// Returns at once. See SessionOptions::probe.
+std::unique_ptr<access::fuse::MountCaller> start_probe(const access::fuse::MountOptions& mount,
+                                                       std::string device);
 // Returns at once. Opens the file by its handle, which needs CAP_DAC_READ_SEARCH.
 std::unique_ptr<access::fuse::MountCaller> start_refresh(const access::fuse::MountOptions& mount,
                                                          std::string device, u64 node, u32 generation);

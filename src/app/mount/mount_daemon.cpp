@@ -226,6 +226,7 @@ void connect_session_options(Mount& mount) {
   session.walk_to = [&mount](std::vector<std::string> names) {
     return start_walk(mount.options.mount, mount.device, std::move(names));
   };
+  session.probe = [&mount] { return start_probe(mount.options.mount, mount.device); };
   session.refresh = [&mount](u64 node, u32 generation) {
     return start_refresh(mount.options.mount, mount.device, node, generation);
   };

@@ -136,6 +136,10 @@ access::fuse::SystemCall parse_system_call(const std::string& text) {
 
 access::fuse::SystemCall system_call_of(u32 thread) {
   static std::atomic_flag has_warned;
+  // In the /proc of another PID namespace, the number may be that of another thread.
+  static const std::string own_status = text_of("/proc/self/status");
+  static const bool has_own_proc = !own_status.empty() && status_numbers(own_status, "NSpid").size() <= 1;
+  if (!has_own_proc) return access::fuse::SystemCall::other;
   const Result<std::string> text = read_file(fmt::format("/proc/{}/syscall", thread));
   if (text) return parse_system_call(*text);
   const bool is_refused =

@@ -49,9 +49,7 @@ struct Context {
   RenameRaces rename_races{env, dentries, options.kernel_checks_permissions};
   RenamedDentries renamed{env, fs, dentries, places};
   CachedOwners owners{env};
-  std::unique_ptr<OpenModes> passthrough{};                 // null unless it was requested
-  runtime::Scope* scope = nullptr;                          // for work that outlasts its request
-  std::map<InodeId, runtime::Instant> inode_locks_began{};  // Session::wait_for_writes
+  std::unique_ptr<OpenModes> passthrough{};  // null unless it was requested
   // The kernel holds the directory, and perhaps not in `parent`.
   bool may_be_elsewhere(InodeId directory, InodeId parent) const {
     const std::optional<Place> known = places.of(directory);
@@ -98,8 +96,6 @@ struct Shown {
 };
 // For a file that may be open: FileSystem::update_kernel.
 Task<Shown> update_kernel(Context& context, client::Inode inode, client::AttributesFor purpose);
-// Lets the read that sent this GETATTR wait while FileSystem::kernel_may_zero_pages.
-Task<void> delay_read(Context& context, InodeId inode, client::HandleId handle, u32 thread);
 // Answers for the name in `parent`. `inode` may lack some of the attributes.
 fuse_entry_out entry_of(const Context& context, InodeId parent, const std::string& name, const Shown& shown);
 fuse_attr_out attr_out_of(const Context& context, const Shown& shown);

@@ -12,13 +12,18 @@ constexpr runtime::Duration kAnsweredWithin = 5s;
 constexpr runtime::Duration kMinPause = 25ms, kMaxPause = 400ms, kBetweenPauses = 10ms;
 }  // namespace
 
+void Session::pass_on(Pending& pending) {
+  CFS_CHECK(!pending.packet.empty());
+  pending.answered = true;
+  passed_on_.push_back(pending.packet);
+}
+
 // These may wait for hours. The other process begins them anew, and what was locked meanwhile stays locked.
 void Session::pass_on_lock_waits() {
   for (const auto& [unique, wait] : context_.lock_waits) {
     Pending& pending = *pending_.at(unique);
     if (pending.answered) continue;
-    pending.answered = true;
-    passed_on_.push_back(pending.packet);
+    pass_on(pending);
     wait->cancel();
   }
 }

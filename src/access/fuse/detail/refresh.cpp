@@ -2,33 +2,41 @@
 #include "access/fuse/detail/session.h"
 
 namespace claudefs::access::fuse::detail {
-namespace {
 
-constexpr runtime::Duration kPollRefreshEvery = std::chrono::microseconds(100);
-// The thread may wait for the root directory's attributes. Or its request bears an id of another PID
-// namespace, is not recognised, and waits for this refresh.
-constexpr runtime::Duration kRefreshRequestTimeout = std::chrono::seconds(1);
-
-}  // namespace
-
-// The thread's requests are not read during a handover or after the end, so either ends the wait.
+// The caller holds the file's lock, which a recall needs, so this wait is bounded until the thread's request
+// arrives. The thread may wait for the root's attributes, which may wait for that recall. Or its request
+// bears an ID of another PID namespace, is not recognised, and waits for the lock too. A probe tells these
+// apart.
 Task<client::Refresh> Session::refresh(InodeId inode, u32 generation) {
-  if (!context_.options.refresh || ended_ || paused_ || env_.now() < refresh_resumes_)
+  refresh_awaits_probe_ = probe_.is_pending() && refresh_awaits_probe_;
+  if (!context_.options.refresh || probe_.thread_ids() == ThreadIds::foreign)
     co_return client::Refresh::unavailable;
+  if (is_reading() && !refresh_awaits_probe_) {
+    if (const std::optional<client::Refresh> outcome = co_await run_refresh(inode, generation))
+      co_return *outcome;
+  }
+  repeat_reads(inode);
+  co_return client::Refresh::ignored;
+}
+
+Task<std::optional<client::Refresh>> Session::run_refresh(InodeId inode, u32 generation) {
   // Linux then ignores the older replies, which could otherwise be applied after the thread's check.
   co_await drop_node_attributes(context_.node_of(inode));
   std::unique_ptr<MountCaller> caller = context_.options.refresh(context_.node_of(inode), generation);
   if (caller == nullptr) co_return client::Refresh::unavailable;
   CFS_CHECK(!refreshes_.contains(inode));
-  const Refreshing& run = refreshes_[inode] = {std::move(caller), env_.now() + kRefreshRequestTimeout};
-  while (!run.caller->has_ended() && !ended_ && !paused_ && env_.now() < run.deadline)
-    co_await env_.executor().sleep(kPollRefreshEvery);
-  const bool has_ended = run.caller->has_ended();
-  const client::Refresh outcome = has_ended ? run.caller->outcome() : client::Refresh::unavailable;
-  if (has_ended) {
-    refresh_backoff_.reset();
-  } else if (env_.now() >= run.deadline) {
-    refresh_resumes_ = env_.now() + refresh_backoff_.next();
+  runtime::Backoff timeout = refresh_timeout_;
+  const Refreshing& run = refreshes_[inode] = {std::move(caller), env_.now() + timeout.next()};
+  const bool was_reading =
+      co_await poll_until([&] { return run.caller->has_ended() || env_.now() >= run.deadline; });
+  std::optional<client::Refresh> outcome;
+  if (run.caller->has_ended()) {
+    outcome = run.caller->outcome();
+    refresh_timeout_.reset();
+  } else if (was_reading) {
+    refresh_timeout_ = timeout;
+    refresh_awaits_probe_ = true;
+    probe_.start();
   }
   refreshes_.erase(inode);
   co_return outcome;

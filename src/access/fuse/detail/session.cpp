@@ -46,7 +46,6 @@ Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> devic
       scope_(env.executor()) {
   context_.lookups.record_in(options.records.get());
   context_.places.record_in(options.records.get());
-  context_.scope = &scope_;
   is_recovering_ = file_system.is_recovering();
   file_system.set_kernel(this);
   file_system.share_directories();
@@ -149,7 +148,8 @@ void Session::submit(Request request, const Buffer& packet) {
       return scope_.spawn(answer_error(request.header.unique, 0));
     default:
       request.inode = context_.inode_of(request.header.nodeid);
-      return scope_.spawn(serve(std::move(request), opcode == FUSE_SETLKW ? packet : Buffer()));
+      const bool may_be_passed_on = precedes_reads(request);
+      return scope_.spawn(serve(std::move(request), may_be_passed_on ? packet : Buffer()));
   }
 }
 
@@ -230,13 +230,16 @@ Task<void> Session::serve_now(Request request, Pending* pending) {
   if (context_.moved.note_change(request)) forget_attributes(request.node());
   if (request.opcode() == FUSE_GETATTR && context_.renamed.guards(request.node()))
     co_await context_.renamed.validate(request.node(), request.header.pid);
-  Result<Reply> outcome = co_await dispatch(request).result();
+  const auto attempt = [&] {
+    return precedes_reads(request) ? dispatch_until_coherent(request, pending) : dispatch(request);
+  };
+  Result<Reply> outcome = co_await attempt().result();
   while (context_.rename_races.take_recheck(request)) outcome = co_await dispatch(request).result();
   // The RELEASE that ends the other lock may have been handed out earlier, and still be on another reactor.
   if (request.opcode() == FUSE_SETLK && outcome && outcome->error == EAGAIN && spread_ != nullptr &&
       spread_->lanes_read()) {
     co_await spread_->await_requests();
-    outcome = co_await dispatch(request).result();
+    outcome = co_await attempt().result();
   }
   if (!outcome && outcome.error().code == Errc::stale) {
     const Errc why = co_await why_stale(context_, request);
@@ -275,6 +278,7 @@ Task<Result<Reply>> Session::dispatch(Request request) {
   const Handler handler = find_handler(request.opcode());
   if (handler == nullptr) co_return Reply::with_error(ENOSYS);
   if (is_from_refresh(request)) co_return answer_refresh(request);
+  if (probe_.recognizes(request)) co_return Reply::with_error(EAGAIN);
   const std::optional<fuse_in_header> program = context_.moved.program_of(request.header.pid);
   if (program) {
     Result<Reply> outcome = co_await run_with_credentials(context_, handler, request).result();

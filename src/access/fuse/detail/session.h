@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "access/fuse/detail/context.h"
+#include "access/fuse/detail/mount_probe.h"
 #include "client/loans.h"
 #include "runtime/backoff.h"
 #include "runtime/pausable_device.h"
@@ -14,6 +15,9 @@
 namespace claudefs::access::fuse::detail {
 
 class SpreadDevice;
+
+// True for the GETATTR of a read or `lseek`, and for a request to take a lock.
+bool precedes_reads(const Request& request);
 
 class Session final : public FuseSession, public client::KernelCaches, public client::LoanUser {
  public:
@@ -53,8 +57,10 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
     u32 thread = 0;  // the thread that asks
     bool may_be_given_up = true;
     bool answered = false;
-    Buffer packet;           // of a request that may wait for a lock
-    bool is_parked = false;  // until the recovery has ended
+    Buffer packet;             // of a request that a handover may pass on
+    bool is_parked = false;    // until the recovery has ended
+    InodeId reads{};           // the file, if precedes_reads()
+    bool must_repeat = false;  // a wait for that file's size or pages was cut short
   };
 
   Task<void> read_requests();
@@ -65,6 +71,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   void start_spreading();
   void lend_after(const Request& request, const Reply& reply);
   void report_operation(const Request& request, std::optional<client::OperationSample> sample);
+  void pass_on(Pending& pending);
   void pass_on_lock_waits();
   Task<void> pause_reading(runtime::PausableDevice* device);
   Task<void> initialise(Request request);
@@ -86,9 +93,25 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   Task<bool> isolate(Request request, std::shared_ptr<runtime::Event> answered);  // false: it must fail
   Task<void> end_isolation(u64 call, std::shared_ptr<runtime::Event> answered, runtime::Mutex::Guard turn);
 
-  Task<bool> kernel_drops_attributes(InodeId inode);  // false: it does not know the inode
+  // coherent_reads.cpp
+  Task<Result<Reply>> dispatch_until_coherent(Request request, Pending* pending);
+  void repeat_reads(InodeId inode);
+  bool is_reading() const { return !ended_ && !paused_; }
+  // For the progress of a MountCaller. Both return false if this process stops reading requests first, since
+  // that thread may depend on one.
+  Task<bool> poll_until(std::function<bool()> is_done);
+  Task<bool> wait_for_probe();
+  static constexpr runtime::Backoff kThreadPoll{std::chrono::microseconds(100), std::chrono::milliseconds(5),
+                                                125};
+  // earlier_writes.cpp
+  Task<void> delay_read(client::HandleId handle, Pending* pending);
+  Task<SystemCall> system_call_of(const Pending* pending);  // not_yet_known: the wait was cut short
+  // refresh.cpp
+  Task<std::optional<client::Refresh>> run_refresh(InodeId inode, u32 generation);  // nothing: likewise
   bool is_from_refresh(const Request& request) const;
   Reply answer_refresh(const Request& request);
+
+  Task<bool> kernel_drops_attributes(InodeId inode);  // false: it does not know the inode
   Task<void> drop_attributes(InodeId inode);
   Task<void> drop_node_attributes(u64 node);
   Task<void> finish_on_retired_node(const Request& request, Reply& reply);
@@ -119,10 +142,10 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
     runtime::Instant deadline;
   };
   std::map<InodeId, Refreshing> refreshes_;
-  runtime::Backoff refresh_backoff_{std::chrono::seconds(1), std::chrono::minutes(10)};
-  runtime::Instant refresh_resumes_{};
-  runtime::Backoff inode_lock_backoff_{std::chrono::seconds(1), std::chrono::seconds(30)};
-  runtime::Instant inode_locks_resume_{};
+  // It grows so that a slow root is reached too, and stays well below the timeout of a recall.
+  runtime::Backoff refresh_timeout_{std::chrono::seconds(1), std::chrono::seconds(8)};
+  bool refresh_awaits_probe_ = false;
+  MountProbe probe_{context_.options};
   SessionStats stats_;
   unsigned readers_left_ = 0;
   bool ended_ = false;

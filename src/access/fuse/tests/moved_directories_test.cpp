@@ -19,7 +19,7 @@ struct FakeWalker final : MountCaller {
 class MovedDirectoryTest : public FuseSessionTest {
  protected:
   void SetUp() override {
-    walk_to_ = [this](std::vector<std::string> names) {
+    options_.walk_to = [this](std::vector<std::string> names) {
       walks_.push_back(std::move(names));
       return std::make_unique<FakeWalker>(&walk_has_ended_);
     };

@@ -27,14 +27,13 @@ class FuseSessionTest : public ::testing::Test {
   void SetUp() override {
     fs_ = cluster_.mount(node_);
     ASSERT_TRUE(sim::run(world_, node_, fs_->start()).value());
-    SessionOptions options;
+    SessionOptions options = options_;
     options.entry_valid = options.attributes_valid = 1s;  // also without a lease
     options.groups_of = [this](u32) {
       ++groups_asked_;
       return groups_;
     };
     options.is_being_killed = [this](u32 thread) { return killed_ == thread; };
-    options.walk_to = walk_to_;
     options.passthrough = passthrough_;
     options.kernel_checks_permissions = kernel_checks_permissions_;
     session_ = FuseSession::create(node_, std::make_unique<testing::FakeDevice>(wire_), *fs_, options);
@@ -138,7 +137,7 @@ class FuseSessionTest : public ::testing::Test {
   std::vector<u32> groups_;
   int groups_asked_ = 0;
   u32 killed_ = 0;  // a thread that is being killed
-  decltype(SessionOptions::walk_to) walk_to_;
+  SessionOptions options_;
   PassthroughOptions passthrough_;
   Result<void> outcome_;
   bool ended_ = false;

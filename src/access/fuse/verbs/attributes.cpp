@@ -39,12 +39,7 @@ Task<Result<Reply>> getattr(Context& context, Request request) {
   const bool reads = (in.getattr_flags & FUSE_GETATTR_FH) != 0;
   const auto purpose = reads ? client::AttributesFor::read : client::AttributesFor::status;
   client::Inode inode = co_await attributes_now(context, request.node());
-  detail::Shown shown = co_await update_kernel(context, std::move(inode), purpose);
-  if (reads && context.fs.kernel_may_zero_pages(shown.inode.id)) {
-    co_await delay_read(context, shown.inode.id, client::HandleId{in.fh}, request.header.pid);
-    shown.may_cache = false;
-  }
-  co_return attributes_reply(context, shown);
+  co_return attributes_reply(context, co_await update_kernel(context, std::move(inode), purpose));
 }
 
 // The kernel sends this instead of GETATTR if the caller wants the time of birth.
