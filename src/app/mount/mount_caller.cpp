@@ -1,6 +1,7 @@
 #include "app/mount/mount_caller.h"
 
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <linux/openat2.h>
 #include <pthread.h>
 #include <sched.h>
@@ -10,6 +11,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include <array>
 #include <atomic>
 #include <cerrno>
 #include <functional>
@@ -17,6 +19,7 @@
 #include <fmt/format.h>
 
 #include "app/process/process.h"
+#include "base/log.h"
 
 namespace claudefs::app {
 namespace {
@@ -134,23 +137,33 @@ class CallerThread final : public access::fuse::MountCaller {
                std::function<void(MountCalls&, int root)> run)
       : calls_(std::make_shared<MountCalls>(mount.mount_point, mount.mount_namespace, std::move(device),
                                             std::move(run))) {
-    auto* share = new std::shared_ptr<MountCalls>(calls_);
-    pthread_t thread{};
-    if (::pthread_create(&thread, nullptr, run_thread, share) == 0) {
-      ::pthread_detach(thread);
-    } else {
-      delete share;
-      calls_->has_ended = true;
-    }
+    start();
   }
   ~CallerThread() override { calls_->has_ended = true; }
   u32 thread() const override { return calls_->thread; }
-  bool has_ended() const override { return calls_->has_ended; }
+  // At a limit on threads, each poll tries again, since the caller relies on the calls.
+  bool has_ended() const override {
+    if (!has_started_) start();
+    return calls_->has_ended;
+  }
   bool has_reached_mount() const override { return calls_->has_reached_mount; }
   client::Refresh outcome() const override { return calls_->outcome; }
 
  private:
+  void start() const {
+    static std::atomic_flag has_warned;
+    auto* share = new std::shared_ptr<MountCalls>(calls_);
+    pthread_t thread{};
+    has_started_ = ::pthread_create(&thread, nullptr, run_thread, share) == 0;
+    if (has_started_) return void(::pthread_detach(thread));
+    delete share;
+    if (!has_warned.test_and_set())
+      log::warn("mount",
+                "cannot start a thread, so reads of shared files may wait: raise the limit on processes");
+  }
+
   std::shared_ptr<MountCalls> calls_;
+  mutable bool has_started_ = false;
 };
 
 }  // namespace
@@ -160,6 +173,13 @@ std::unique_ptr<access::fuse::MountCaller> start_walk(const access::fuse::MountO
   return std::make_unique<CallerThread>(
       mount, std::move(device),
       [names = std::move(names)](MountCalls& calls, int root) { walk_down(calls, root, names); });
+}
+
+bool may_open_by_handle() {
+  __user_cap_header_struct header{.version = _LINUX_CAPABILITY_VERSION_3, .pid = 0};
+  std::array<__user_cap_data_struct, _LINUX_CAPABILITY_U32S_3> sets{};
+  return ::syscall(SYS_capget, &header, sets.data()) == 0 &&
+         (sets[CAP_TO_INDEX(CAP_DAC_READ_SEARCH)].effective & CAP_TO_MASK(CAP_DAC_READ_SEARCH)) != 0;
 }
 
 std::unique_ptr<access::fuse::MountCaller> start_probe(const access::fuse::MountOptions& mount,

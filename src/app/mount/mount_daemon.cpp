@@ -226,13 +226,15 @@ void connect_session_options(Mount& mount) {
   session.walk_to = [&mount](std::vector<std::string> names) {
     return start_walk(mount.options.mount, mount.device, std::move(names));
   };
-  session.probe = [&mount] { return start_probe(mount.options.mount, mount.device); };
-  session.refresh = [&mount](u64 node, u32 generation) {
-    return start_refresh(mount.options.mount, mount.device, node, generation);
-  };
-  session.lock_inode = [&mount](u64 node, u32 generation) {
-    return start_inode_lock(mount.options.mount, mount.device, node, generation);
-  };
+  if (may_open_by_handle()) {
+    session.probe = [&mount] { return start_probe(mount.options.mount, mount.device); };
+    session.refresh = [&mount](u64 node, u32 generation) {
+      return start_refresh(mount.options.mount, mount.device, node, generation);
+    };
+    session.lock_inode = [&mount](u64 node, u32 generation) {
+      return start_inode_lock(mount.options.mount, mount.device, node, generation);
+    };
+  }
   session.on_operation = [&mount](const client::OperationSample& sample) { mount.activity.record(sample); };
   session.begin_trace = [&mount](u32 thread, u32 uid) { return mount.tracer.begin(thread, uid); };
   session.traces_all = [&mount] { return mount.tracer.has_watchers(); };

@@ -355,6 +355,39 @@ TEST_F(KernelFilesTest, an_unavailable_refresh_is_not_repeated_for_each_read) {
   EXPECT_EQ(refreshes, 1);
 }
 
+// The attempt has voided the reply, so the kernel still has the old mode.
+TEST_F(KernelFilesTest, new_permissions_stay_in_doubt_after_a_failed_refresh) {
+  for (const Refresh outcome : {Refresh::ignored, Refresh::unavailable}) {
+    refresh_outcome = outcome;
+    const u16 mode = outcome == Refresh::ignored ? 0600 : 0400;
+    ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = mode})));
+    notices_of(AttributesFor::status);
+    cluster.world.run_for(2s);
+    EXPECT_TRUE(a.fs->kernel_may_have_old_permissions(file));
+  }
+  notices_of(AttributesFor::status);
+  cluster.world.run_for(2s);
+  EXPECT_FALSE(a.fs->kernel_may_have_old_permissions(file));
+}
+
+// Linux accepts the first reply for both requests.
+TEST_F(KernelFilesTest, the_reply_to_an_older_request_is_current_for_a_newer_one) {
+  const auto get_mode = [](FileSystem* fs, InodeId inode, std::optional<u16>* first) -> Task<void> {
+    const Result<Inode> found = co_await fs->get_attributes(inode).result();
+    if (found && !*first) *first = found->mode;
+  };
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = 0644})));
+  std::optional<u16> first;
+  cluster.answers_after[meta::GetAttributes::kKind] = 300ms;
+  scope.spawn(get_mode(a.fs.get(), file, &first));
+  cluster.world.run_for(100ms);
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = 0600})));
+  ASSERT_FALSE(first);
+  scope.spawn(get_mode(a.fs.get(), file, &first));
+  cluster.world.run_for(2s);
+  EXPECT_EQ(first, 0600);
+}
+
 TEST_F(KernelFilesTest, new_permissions_are_applied_before_the_reply) {
   refresh_outcome = Refresh::applied;
   write_remotely(3, "two");

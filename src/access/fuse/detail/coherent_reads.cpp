@@ -1,5 +1,5 @@
-// A read or lock proceeds only after the kernel's size and pages are current. If a wait for that is cut
-// short, the request is repeated, here or by the next process: docs/architecture/kernel.md#interrupted-waits.
+// A read, lock or permission check proceeds only after the kernel's view of the file is current. If a wait
+// for that is cut short, the request is repeated: docs/architecture/kernel.md#interrupted-waits.
 #include <fcntl.h>
 
 #include "access/fuse/detail/session.h"
@@ -8,28 +8,26 @@
 namespace claudefs::access::fuse::detail {
 
 bool precedes_reads(const Request& request) {
-  switch (request.opcode()) {
-    case FUSE_GETATTR:  // for `fstat`, Linux sends no handle
-      return (request.as<fuse_getattr_in>().getattr_flags & FUSE_GETATTR_FH) != 0;
-    case FUSE_SETLK:
-    case FUSE_SETLKW:
-      return request.as<fuse_lk_in>().lk.type != F_UNLCK;
-    default:
-      return false;
-  }
+  if (request.opcode() == FUSE_GETATTR) return true;
+  const bool changes_lock = request.opcode() == FUSE_SETLK || request.opcode() == FUSE_SETLKW;
+  return changes_lock && request.as<fuse_lk_in>().lk.type != F_UNLCK;
 }
 
 // Repeating a lock that was granted changes nothing.
 Task<Result<Reply>> Session::dispatch_until_coherent(Request request, Pending* pending) {
-  pending->reads = request.node();
+  const InodeId inode = pending->reads = request.node();
+  const bool is_lock = request.opcode() != FUSE_GETATTR;
+  const auto in = is_lock ? fuse_getattr_in{} : request.as<fuse_getattr_in>();
+  const bool is_read = (in.getattr_flags & FUSE_GETATTR_FH) != 0;  // else `stat`, or a permission check
   for (;;) {
     Result<Reply> outcome = co_await dispatch(request).result();
     if (!outcome || outcome->error != 0) co_return outcome;
-    if (request.opcode() == FUSE_GETATTR && context_.fs.kernel_may_zero_pages(request.node()))
-      co_await delay_read(client::HandleId{request.as<fuse_getattr_in>().fh}, pending);
-    if (!std::exchange(pending->must_repeat, false) || CFS_MUTANT(fuse_read_gives_up_waiting))
-      co_return outcome;
-    const bool may_repeat = is_reading() && co_await wait_for_probe();
+    if (is_read && context_.fs.kernel_may_zero_pages(inode))
+      co_await delay_read(client::HandleId{in.fh}, pending);
+    const bool must_repeat = std::exchange(pending->must_repeat, false) &&
+                             (is_read || is_lock || context_.fs.kernel_may_have_old_permissions(inode));
+    if (!must_repeat || CFS_MUTANT(fuse_read_gives_up_waiting)) co_return outcome;
+    const bool may_repeat = is_reading() && co_await poll_until([this] { return !probe_.is_pending(); });
     if (pending->answered || ended_) co_return outcome;
     if (may_repeat) continue;
     pass_on(*pending);
@@ -47,10 +45,6 @@ Task<bool> Session::poll_until(std::function<bool()> is_done) {
     co_await env_.executor().sleep(poll.next());
   }
   co_return true;
-}
-
-Task<bool> Session::wait_for_probe() {
-  return poll_until([this] { return !probe_.is_pending(); });
 }
 
 }  // namespace claudefs::access::fuse::detail

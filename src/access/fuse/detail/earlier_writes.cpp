@@ -8,7 +8,10 @@ Task<SystemCall> Session::system_call_of(const Pending* pending) {
   if (pending->thread == 0 || !context_.options.system_call_of) co_return SystemCall::other;
   if (probe_.thread_ids() == ThreadIds::unknown) {
     probe_.start();
-    if (!co_await wait_for_probe()) co_return SystemCall::not_yet_known;
+    const auto is_settled = [this] {
+      return !probe_.is_pending() || probe_.thread_ids() != ThreadIds::unknown;
+    };
+    if (!co_await poll_until(is_settled)) co_return SystemCall::not_yet_known;
   }
   if (probe_.thread_ids() != ThreadIds::local) co_return SystemCall::other;
   SystemCall call = SystemCall::not_yet_known;
@@ -20,15 +23,24 @@ Task<SystemCall> Session::system_call_of(const Pending* pending) {
   co_return call;
 }
 
+Task<void> Session::wait_in_background(InodeId inode, client::HandleId handle) {
+  co_await context_.fs.wait_for_earlier_writes(handle);
+  background_waits_.erase(inode);
+}
+
 // `lseek` sends the same request while it holds the inode's lock. So an unknown caller only starts the wait,
 // after which the kernel may cache the attributes again.
 Task<void> Session::delay_read(client::HandleId handle, Pending* pending) {
-  switch (co_await system_call_of(pending)) {
+  // If no thread takes that lock, any caller may wait.
+  SystemCall call = SystemCall::read;
+  if (context_.options.lock_inode) call = co_await system_call_of(pending);
+  switch (call) {
     case SystemCall::read:
       co_await context_.fs.wait_for_earlier_writes(handle);
       break;
     case SystemCall::other:
-      scope_.spawn(context_.fs.wait_for_earlier_writes(handle));
+      if (background_waits_.insert(pending->reads).second)
+        scope_.spawn(wait_in_background(pending->reads, handle));
       break;
     case SystemCall::not_yet_known:
       pending->must_repeat = true;

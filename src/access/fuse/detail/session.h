@@ -3,6 +3,7 @@
 
 #include <map>
 #include <memory>
+#include <set>
 
 #include "access/fuse/detail/context.h"
 #include "access/fuse/detail/mount_probe.h"
@@ -16,7 +17,7 @@ namespace claudefs::access::fuse::detail {
 
 class SpreadDevice;
 
-// True for the GETATTR of a read or `lseek`, and for a request to take a lock.
+// True for a GETATTR, and for a request to take a lock.
 bool precedes_reads(const Request& request);
 
 class Session final : public FuseSession, public client::KernelCaches, public client::LoanUser {
@@ -97,14 +98,14 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   Task<Result<Reply>> dispatch_until_coherent(Request request, Pending* pending);
   void repeat_reads(InodeId inode);
   bool is_reading() const { return !ended_ && !paused_; }
-  // For the progress of a MountCaller. Both return false if this process stops reading requests first, since
+  // For the progress of a MountCaller. Returns false if this process stops reading requests first, since
   // that thread may depend on one.
   Task<bool> poll_until(std::function<bool()> is_done);
-  Task<bool> wait_for_probe();
   static constexpr runtime::Backoff kThreadPoll{std::chrono::microseconds(100), std::chrono::milliseconds(5),
                                                 125};
   // earlier_writes.cpp
   Task<void> delay_read(client::HandleId handle, Pending* pending);
+  Task<void> wait_in_background(InodeId inode, client::HandleId handle);
   Task<SystemCall> system_call_of(const Pending* pending);  // not_yet_known: the wait was cut short
   // refresh.cpp
   Task<std::optional<client::Refresh>> run_refresh(InodeId inode, u32 generation);  // nothing: likewise
@@ -145,6 +146,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   // It grows so that a slow root is reached too, and stays well below the timeout of a recall.
   runtime::Backoff refresh_timeout_{std::chrono::seconds(1), std::chrono::seconds(8)};
   bool refresh_awaits_probe_ = false;
+  std::set<InodeId> background_waits_;
   MountProbe probe_{context_.options};
   SessionStats stats_;
   unsigned readers_left_ = 0;

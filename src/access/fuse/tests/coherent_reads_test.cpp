@@ -130,6 +130,16 @@ TEST_F(CoherentReadsTest, AReadOfATruncatedFileWaitsForTheRootButAStatDoesNot) {
   EXPECT_EQ(refreshes_.started, 2);
 }
 
+TEST_F(CoherentReadsTest, APermissionCheckWaitsUntilTheKernelHasTheNewMode) {
+  ASSERT_TRUE(sim::run(world_, node_, other_->set_attributes(InodeId{file_.node}, {.mode = 0600})).value());
+  const u64 request = post(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{}));
+  EXPECT_FALSE(answered(request, 20s));
+  finish_probe(kOwnThread);
+  refreshes_.have_ended = true;
+  EXPECT_TRUE(answered(request, 100ms));
+  EXPECT_EQ(refreshes_.started, 2);
+}
+
 TEST_F(CoherentReadsTest, AnotherPidNamespaceEndsTheRefreshes) {
   truncate();
   const u64 request = begin_read();

@@ -158,7 +158,9 @@ bool KernelFiles::must_apply(const Inode& current, AttributesFor purpose) {
   const bool checks_permissions = purpose == AttributesFor::status || purpose == AttributesFor::lookup;
   if (checks_permissions && may_have_old_permissions(current.id) &&
       !CFS_MUTANT(client_voids_new_permissions)) {
-    file.permissions_applied = std::min(file.permissions_applied, common_.env.now() + kReplyAppliedAfter);
+    // A refresh delays this reply, and voids it.
+    if (!needs_refresh(current))
+      file.permissions_applied = std::min(file.permissions_applied, common_.env.now() + kReplyAppliedAfter);
     return true;
   }
   return purpose != AttributesFor::change && current.size < file.last_size;
@@ -189,6 +191,7 @@ Task<bool> KernelFiles::refresh(Inode current) {
   CFS_CHECK(locked_.contains(current.id));
   if (!needs_refresh(current)) co_return true;
   const Permissions before = files_[current.id].permissions;
+  note_notification(files_[current.id]);
   const Refresh outcome = co_await kernel_->refresh(current.id, generation_of(current));
   if (File* const file = find(current.id)) {
     file->may_be_larger = outcome == Refresh::ignored;
