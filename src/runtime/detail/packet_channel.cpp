@@ -5,9 +5,12 @@
 #include <poll.h>
 #include <sys/uio.h>
 
+#include <atomic>
 #include <cerrno>
 #include <cstring>
 
+#include "base/log.h"
+#include "runtime/backoff.h"
 #include "runtime/detail/iovecs.h"
 
 namespace claudefs::runtime::detail {
@@ -145,15 +148,22 @@ Task<Result<void>> PacketChannel::do_write(Shared state, std::vector<Buffer> pie
 Task<Result<void>> PacketChannel::do_write_patiently(Shared state, std::vector<Buffer> pieces) {
   if (state->queues && state->queues->answer(request_of(pieces), pieces)) co_return Result<void>();
   PendingPieces pending(pieces);
-  if (state->closed) co_return fail(Errc::connection_lost, "the packet device is closed");
-  const int device = state->device.get();
-  const int wrote = co_await state->loop.submit([&](io_uring_sqe* sqe) {
-    io_uring_prep_writev(sqe, device, pending.data(), static_cast<unsigned>(pending.count()), -1);
-    sqe->flags |= IOSQE_ASYNC;
-  });
-  if (wrote >= 0) co_return Result<void>();
-  if (wrote == -ENODEV) co_return fail(Errc::connection_lost, "the file system is unmounted");
-  co_return fail_errno(-wrote, "write to the packet device");
+  for (Backoff backoff{std::chrono::milliseconds(1), std::chrono::milliseconds(100)};;) {
+    if (state->closed) co_return fail(Errc::connection_lost, "the packet device is closed");
+    const int device = state->device.get();
+    const int wrote = co_await state->loop.submit([&](io_uring_sqe* sqe) {
+      io_uring_prep_writev(sqe, device, pending.data(), static_cast<unsigned>(pending.count()), -1);
+      sqe->flags |= IOSQE_ASYNC;
+    });
+    if (wrote >= 0) co_return Result<void>();
+    if (wrote == -ENODEV) co_return fail(Errc::connection_lost, "the file system is unmounted");
+    // io_uring cancels a request for which it cannot start a thread.
+    if (wrote != -ECANCELED) co_return fail_errno(-wrote, "write to the packet device");
+    static std::atomic_flag has_warned;
+    if (!state->closed && !has_warned.test_and_set())
+      log::warn("fuse", "cannot start a thread to notify the kernel: raise the limit on processes");
+    co_await state->loop.sleep(backoff.next());
+  }
 }
 
 }  // namespace claudefs::runtime::detail
