@@ -9,7 +9,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from lib import Playground, check, must, noise, wait_for
+from lib import IS_ROOT, Playground, Skip, check, must, noise, wait_for
+from sandbox import own_cgroups
 
 SCENARIO = {"area": "client", "limit": 200, "gate": True}
 FOLLOW = """
@@ -55,7 +56,9 @@ def run(context):
     context.steps.run("published", published, *mounts)
     context.steps.run("pages", pages, *mounts)
     context.steps.run("permissions", permissions, *mounts, context.pick(200, 500, 2000))
+    context.steps.run("closed_meanwhile", closed_meanwhile, *mounts, context.pick(100, 300, 1000))
     context.steps.run("killed_reader", killed_reader, *mounts, int(Path(pg.directory, "second.pid").read_text()))
+    context.steps.run("without_threads", without_threads, pg)
     return f"{len(context.steps.results)} steps"
 
 
@@ -146,6 +149,46 @@ def permissions(here, there, rounds):
             for program in programs:
                 program.kill()
                 program.communicate()
+
+
+def closed_meanwhile(here, there, rounds):
+    """The last descriptor is closed while another user's permission check makes the mount refresh the file."""
+    (there / "closing").mkdir()
+    with open(there / "closing/growing", "wb") as file, start(TRY_TO_OPEN, here / "closing") as stranger:
+        (here / "closing/growing").stat()
+        time.sleep(5.5)  # until the name is cached, since a lookup would bring the new mode
+        for n in range(rounds):
+            os.fchmod(file.fileno(), 0o644)
+            with open(here / "closing/growing", "rb"):
+                (here / "closing/growing").stat()
+                os.fchmod(file.fileno(), 0o600)
+                print(file=stranger.stdin, flush=True)
+                time.sleep(random.uniform(0, 0.002))
+            check(stranger.stdout.readline() == "denied\n", f"another user has opened the file, in round {n}")
+
+
+def without_threads(pg):
+    """A notification needs a thread. At a limit on threads, a read waits for it instead of using the old size."""
+    parent = next((group for group in own_cgroups() if "pids" in group.parts), None)
+    if not IS_ROOT or parent is None:
+        raise Skip("this kernel has no pids cgroup of version 1" if IS_ROOT else "needs root")
+    mount, group = pg.mount_again("limited"), parent / os.path.basename(pg.work)
+    pid = Path(pg.directory, "limited.pid").read_text()
+    with open(f"{pg.mount}/appended", "ab", buffering=0) as remote, ThreadPoolExecutor() as pool:
+        remote.write(b"old")
+        with open(f"{mount}/appended", "rb") as local:
+            os.pread(local.fileno(), 100, 0)
+            group.mkdir()
+            try:
+                (group / "cgroup.procs").write_text(pid)
+                (group / "pids.max").write_text("1")
+                remote.write(b"new")
+                read = pool.submit(os.pread, local.fileno(), 100, 0)
+                time.sleep(1)
+            finally:
+                (parent / "cgroup.procs").write_text(pid)
+                group.rmdir()
+            check(read.result(60) == b"oldnew", "a read has missed another mount's append")
 
 
 def killed_reader(here, there, daemon):

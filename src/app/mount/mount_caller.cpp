@@ -24,7 +24,7 @@
 namespace claudefs::app {
 namespace {
 
-constexpr int kRefreshAttempts = 4;
+constexpr int kRefreshAttempts = 5;  // the session voids the reply to the first
 
 // The thread shares this with the CallerThread, which it may outlive.
 struct MountCalls {
@@ -158,8 +158,7 @@ class CallerThread final : public access::fuse::MountCaller {
     if (has_started_) return void(::pthread_detach(thread));
     delete share;
     if (!has_warned.test_and_set())
-      log::warn("mount",
-                "cannot start a thread, so reads of shared files may wait: raise the limit on processes");
+      log::warn("mount", "cannot start a thread to call the mount: raise the limit on processes");
   }
 
   std::shared_ptr<MountCalls> calls_;

@@ -355,7 +355,7 @@ TEST_F(KernelFilesTest, an_unavailable_refresh_is_not_repeated_for_each_read) {
   EXPECT_EQ(refreshes, 1);
 }
 
-// The attempt has voided the reply, so the kernel still has the old mode.
+// The attempt may have voided the reply, and the kernel then still has the old mode.
 TEST_F(KernelFilesTest, new_permissions_stay_in_doubt_after_a_failed_refresh) {
   for (const Refresh outcome : {Refresh::ignored, Refresh::unavailable}) {
     refresh_outcome = outcome;
@@ -368,6 +368,31 @@ TEST_F(KernelFilesTest, new_permissions_stay_in_doubt_after_a_failed_refresh) {
   notices_of(AttributesFor::status);
   cluster.world.run_for(2s);
   EXPECT_FALSE(a.fs->kernel_may_have_old_permissions(file));
+}
+
+TEST_F(KernelFilesTest, new_permissions_stay_in_doubt_over_a_close_and_an_open) {
+  refresh_outcome = Refresh::ignored;
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = 0600})));
+  notices_of(AttributesFor::status);
+  ASSERT_TRUE(cluster.run(a, a.fs->release(local)));
+  EXPECT_TRUE(a.fs->kernel_may_have_old_permissions(file));
+  local = open(a, file, reading());
+  EXPECT_TRUE(a.fs->kernel_may_have_old_permissions(file));
+  ASSERT_TRUE(cluster.run(a, a.fs->release(local)));
+  notices_of(AttributesFor::status);
+  cluster.world.run_for(2s);
+  EXPECT_FALSE(a.fs->kernel_may_have_old_permissions(file));
+}
+
+// Its notifications void the reply to another user's permission check.
+TEST_F(KernelFilesTest, an_open_that_was_allowed_before_a_remote_chmod_puts_the_permissions_in_doubt) {
+  ASSERT_TRUE(cluster.run(a, a.fs->release(local)));
+  write_remotely(3, "two");
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = 0600})));
+  notices_of(AttributesFor::status);
+  local = open(a, file, reading());
+  cluster.world.run_for(2s);
+  EXPECT_TRUE(a.fs->kernel_may_have_old_permissions(file));
 }
 
 // Linux accepts the first reply for both requests.

@@ -45,13 +45,16 @@ bool FileSystem::kernel_lags(const Inode& inode) const {
 }
 
 bool FileSystem::kernel_may_have_old_permissions(InodeId inode) const {
-  return state_->kernel.files().may_have_old_permissions(inode) && with_readers(*state_, inode) != nullptr;
+  return state_->kernel.files().may_have_old_permissions(inode);
 }
 
 Task<std::optional<Inode>> FileSystem::update_kernel(Inode inode, AttributesFor purpose) {
   const FilePtr file = with_readers(*state_, inode.id);
-  if (file == nullptr) co_return std::nullopt;
   KernelFiles& kernel = state_->kernel.files();
+  if (file == nullptr) {
+    if (!is_in_snapshot(inode.id)) kernel.note_closed_reply(inode, purpose);
+    co_return std::nullopt;
+  }
   const bool must_apply = kernel.must_apply(inode, purpose);
   if (!kernel.needs_refresh(inode)) {
     if (must_apply || !kernel.lags(inode)) co_return std::nullopt;

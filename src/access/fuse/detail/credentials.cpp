@@ -52,6 +52,9 @@ meta::Access content_access_of(const Request& request) {
   if (request.opcode() == FUSE_SETATTR)
     return (request.as<fuse_setattr_in>().valid & (FATTR_SIZE | FATTR_FH)) == FATTR_SIZE ? meta::kMayWrite
                                                                                          : 0;
+  if (request.opcode() == FUSE_GETXATTR) return request.names[0].starts_with("user.") ? meta::kMayRead : 0;
+  if (request.opcode() == FUSE_SETXATTR || request.opcode() == FUSE_REMOVEXATTR)
+    return request.names[0].starts_with("user.") ? meta::kMayWrite : 0;
   if (request.opcode() != FUSE_OPEN) return 0;
   const u32 flags = request.as<fuse_open_in>().flags;
   if ((flags & kRunFlag) != 0) return meta::kMayExecute;

@@ -20,8 +20,6 @@ Task<client::Refresh> Session::refresh(InodeId inode, u32 generation) {
 }
 
 Task<std::optional<client::Refresh>> Session::run_refresh(InodeId inode, u32 generation) {
-  // Linux then ignores the older replies, which could otherwise be applied after the thread's check.
-  co_await drop_node_attributes(context_.node_of(inode));
   std::unique_ptr<MountCaller> caller = context_.options.refresh(context_.node_of(inode), generation);
   if (caller == nullptr) co_return client::Refresh::unavailable;
   CFS_CHECK(!refreshes_.contains(inode));
@@ -51,13 +49,21 @@ bool Session::is_from_refresh(const Request& request) const {
          found->second.caller->thread() == request.header.pid;
 }
 
-// It must not wait: the usual handlers would wait for the refresh, and so would a recall. A lookup means that
-// the kernel has no inode to refresh.
-Reply Session::answer_refresh(const Request& request) {
-  refreshes_.at(request.node()).deadline = runtime::Instant::never();  // only locked pages can delay it now
-  std::optional<client::Inode> known = context_.fs.known_attributes(request.node());
-  if (request.opcode() != FUSE_GETATTR || !known) return Reply::with_error(ESTALE);
-  return attributes_reply(context_, Shown(std::move(*known), false));
+// It must not wait for the cluster or a lock: the usual handlers would wait for the refresh, and so would a
+// recall. A lookup means that the kernel has no inode to refresh.
+Task<Reply> Session::answer_refresh(Request request) {
+  Refreshing& run = refreshes_.at(request.node());
+  run.deadline = runtime::Instant::never();  // only locked pages can delay it now
+  const bool is_first = !run.attributes;
+  // The file may be closed by now. A refresh that has voided replies must still finish.
+  if (auto known = context_.fs.known_attributes(request.node())) run.attributes = std::move(known);
+  if (request.opcode() != FUSE_GETATTR || !run.attributes) co_return Reply::with_error(ESTALE);
+  const Shown shown(*run.attributes, false);
+  // Linux then ignores this reply and the older ones, which could otherwise be applied after the thread's
+  // check. A thread that never gets here voids none, since they are then the only way to change the
+  // permissions.
+  if (is_first) co_await drop_node_attributes(request.header.nodeid);
+  co_return attributes_reply(context_, shown);
 }
 
 }  // namespace claudefs::access::fuse::detail

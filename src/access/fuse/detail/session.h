@@ -110,7 +110,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   // refresh.cpp
   Task<std::optional<client::Refresh>> run_refresh(InodeId inode, u32 generation);  // nothing: likewise
   bool is_from_refresh(const Request& request) const;
-  Reply answer_refresh(const Request& request);
+  Task<Reply> answer_refresh(Request request);
 
   Task<bool> kernel_drops_attributes(InodeId inode);  // false: it does not know the inode
   Task<void> drop_attributes(InodeId inode);
@@ -141,6 +141,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   struct Refreshing {
     std::unique_ptr<MountCaller> caller;
     runtime::Instant deadline;
+    std::optional<client::Inode> attributes{};  // in the last reply to the thread
   };
   std::map<InodeId, Refreshing> refreshes_;
   // It grows so that a slow root is reached too, and stays well below the timeout of a recall.

@@ -100,8 +100,7 @@ void KernelFiles::first_opened(const Inode& inode) {
   if (kernel_ == nullptr) return;
   File& file = files_[inode.id];
   file.may_revert = false;
-  file.permissions = {inode.uid, inode.gid, inode.mode};
-  file.permissions_applied = {};
+  note_permissions(file, inode, false);
 }
 
 void KernelFiles::doubt_size(InodeId inode) {
@@ -130,9 +129,9 @@ bool KernelFiles::lags(const Inode& current) const {
 
 bool KernelFiles::is_current(const Inode& current, bool has_readers) const {
   const File& file = *find(current.id);
-  const bool has_permissions = file.permissions == Permissions{current.uid, current.gid, current.mode} &&
-                               !may_have_old_permissions(current.id);
-  return !lags(current) && !file.is_stale && !file.retained_version && (has_permissions || !has_readers);
+  const bool has_permissions = file.permissions ? file.permissions == Permissions::of(current) : !has_readers;
+  return !lags(current) && !file.is_stale && !file.retained_version && has_permissions &&
+         !may_have_old_permissions(current.id);
 }
 
 bool KernelFiles::writers_know_size(InodeId inode, u64 size) const {
@@ -150,20 +149,36 @@ bool KernelFiles::needs_refresh(const Inode& current) const {
 bool KernelFiles::must_apply(const Inode& current, AttributesFor purpose) {
   if (kernel_ == nullptr) return false;
   File& file = files_[current.id];
-  const Permissions permissions{current.uid, current.gid, current.mode};
-  if (std::exchange(file.permissions, permissions) != permissions && purpose != AttributesFor::change) {
-    file.permissions_applied = runtime::Instant::never();
-    file.cannot_refresh = false;
-  }
+  if (!file.permissions) doubt_permissions(file);  // another process has opened it
+  note_permissions(file, current, purpose == AttributesFor::change);
   const bool checks_permissions = purpose == AttributesFor::status || purpose == AttributesFor::lookup;
   if (checks_permissions && may_have_old_permissions(current.id) &&
       !CFS_MUTANT(client_voids_new_permissions)) {
-    // A refresh delays this reply, and voids it.
-    if (!needs_refresh(current))
-      file.permissions_applied = std::min(file.permissions_applied, common_.env.now() + kReplyAppliedAfter);
+    if (!needs_refresh(current)) note_unvoided_reply(file);  // a refresh delays it, and may void it
     return true;
   }
   return purpose != AttributesFor::change && current.size < file.last_size;
+}
+
+void KernelFiles::note_closed_reply(const Inode& current, AttributesFor purpose) {
+  if (kernel_ == nullptr) return;
+  File& file = files_[current.id];
+  note_permissions(file, current, purpose == AttributesFor::change);
+  if (may_have_old_permissions(current.id)) note_unvoided_reply(file);
+}
+
+void KernelFiles::doubt_permissions(File& file) {
+  file.permissions_applied = runtime::Instant::never();
+  file.cannot_refresh = false;
+}
+
+void KernelFiles::note_permissions(File& file, const Inode& current, bool is_local_change) {
+  const std::optional<Permissions> last = std::exchange(file.permissions, Permissions::of(current));
+  if (last && last != file.permissions && !is_local_change) doubt_permissions(file);
+}
+
+void KernelFiles::note_unvoided_reply(File& file) {
+  file.permissions_applied = std::min(file.permissions_applied, common_.env.now() + kReplyAppliedAfter);
 }
 
 bool KernelFiles::may_have_old_permissions(InodeId inode) const {
@@ -190,7 +205,7 @@ KernelFiles::Lock::~Lock() {
 Task<bool> KernelFiles::refresh(Inode current) {
   CFS_CHECK(locked_.contains(current.id));
   if (!needs_refresh(current)) co_return true;
-  const Permissions before = files_[current.id].permissions;
+  const std::optional<Permissions> before = files_[current.id].permissions;
   note_notification(files_[current.id]);
   const Refresh outcome = co_await kernel_->refresh(current.id, generation_of(current));
   if (File* const file = find(current.id)) {

@@ -65,6 +65,8 @@ class KernelFiles {
   // A notification makes Linux ignore the pending replies. Returns true if this one must not be ignored,
   // because only a reply can lower the size or change permissions. Call it once for each reply.
   bool must_apply(const Inode& current, AttributesFor purpose);
+  // Instead of must_apply(), for a file that is not open. Its next open may void this reply.
+  void note_closed_reply(const Inode& current, AttributesFor purpose);
   // True if another client has changed the mode or owner, and the kernel may have ignored every reply since.
   bool may_have_old_permissions(InodeId inode) const;
 
@@ -116,6 +118,7 @@ class KernelFiles {
     u32 uid = 0, gid = 0;
     u16 mode = 0;
     bool operator==(const Permissions&) const = default;
+    static Permissions of(const Inode& inode) { return {inode.uid, inode.gid, inode.mode}; }
   };
   struct File {
     u64 min_size = 0;   // the kernel's size is at least this, whichever replies it applies
@@ -128,8 +131,8 @@ class KernelFiles {
     u64 settled_raises = 0;  // no write is left that began before these
     u32 direct_writes = 0;
     std::optional<u64> retained_version;
-    std::optional<u64> stale_version;  // of all stale pages, if they have the same
-    Permissions permissions;           // in the last reply
+    std::optional<u64> stale_version;        // of all stale pages, if they have the same
+    std::optional<Permissions> permissions;  // in the last reply, if known
     // When the kernel can be assumed to have them. Never, until a reply that no notification follows closely.
     runtime::Instant permissions_applied{};
     // The kernel has had the size during the current lease. It knows of all later changes, since it made
@@ -150,6 +153,9 @@ class KernelFiles {
     return size > file.min_size && (!file.has_size || file.direct_writes != 0);
   }
   static bool exceeds_size(const File& file, u64 size) { return file.may_be_larger || size < file.last_size; }
+  static void doubt_permissions(File& file);
+  static void note_permissions(File& file, const Inode& current, bool is_local_change);
+  void note_unvoided_reply(File& file);
   void note_notification(File& file);
   Task<void> invalidate_locked(InodeId inode);
   Task<void> invalidate_stale_later(InodeId inode);

@@ -66,6 +66,9 @@ void Proxy::add_site(client::FileSystem& files) {
         const NodePtr node = &site == &current() ? nodes_.find_bound(site_node) : nullptr;
         return node ? (options_.*start)(node->id, static_cast<u32>(node->generation)) : nullptr;
       };
+  // Its request would go to the current site's session.
+  if (options.probe)
+    options.probe = [this, &site] { return &site == &current() ? options_.probe() : nullptr; };
   site.files = &files;
   site.session = std::make_unique<Session>(env_, std::make_unique<SiteDevice>(*this, site), files, options);
   if (!init_.empty()) site.session->take_over({.init = init_});
