@@ -3,6 +3,8 @@ import errno
 import json
 import os
 import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from lib import Playground, call, check, claudefs, clean_environment, mib, must, tail, wait_for
 
@@ -113,6 +115,27 @@ def existing_tree(pg, second):
     check(made == 3, "%d files of 3" % made)
 
 
+def recall_during_a_wait(pg, second):
+    """A write that waits at a quota for a purge does not delay the recall of its lease, which would fence its mount."""
+    carol = 60003
+    quota(pg, "set", "--user", carol, "--bytes", 4 * MIB)
+    with open(f"{pg.mount}/deleted", "wb", buffering=0) as deleted, open(f"{pg.mount}/waiting", "wb") as changed:
+        os.fchown(deleted.fileno(), carol, -1)
+        os.fchown(changed.fileno(), carol, -1)
+        deleted.write(b"x" * 4 * MIB)
+        os.fsync(deleted.fileno())
+        os.unlink(deleted.name)
+        with open(f"{second}/waiting", "r+b", buffering=0) as file, ThreadPoolExecutor() as pool:
+            deleted.close()
+            write = pool.submit(file.write, b"y" * (MIB // 2))
+            time.sleep(0.5)
+            os.fchmod(changed.fileno(), 0o600)
+            check(not write.done(), "the chmod has waited for the write")
+            quota(pg, "clear", "--user", carol)
+            check(write.result(60) == MIB // 2, "the write is short")
+    check(Path(pg.mount, "waiting").read_bytes() == b"y" * (MIB // 2), "the write is lost")
+
+
 def run(context):
     pg = Playground(context.work, nodes=3, size="512MiB").up()
     second = pg.mount_again()
@@ -206,5 +229,6 @@ def run(context):
     check(now_used <= used + 4 * MIB, "the volume uses %d of %d" % (now_used, used + 4 * MIB))
     quota(pg, "clear")
     check("no user" in quota(pg, "set", "--user", "nobody-of-that-name", "--bytes", "1M", code=1).err, "a wrong name")
+    recall_during_a_wait(pg, second)
     pg.fsck()
     return "%s of %s; %d inodes of 30; the volume took %s of 4 MiB more" % (mib(now["bytes"]), mib(limit), made, mib(taken))

@@ -41,7 +41,8 @@ Task<Result<Turn>> take_turn(State* state, FilePtr file, WriteNeeds needs) {
   if (!needs.past_cache && !kernel.may_have_pages(file->id())) state->lender.end_write_loan(file->id());
   if (!needs.past_cache) kernel.give_pages(file->id());
   turn.may_buffer = turn.by_range;
-  if (turn.use.is_held()) turn.may_buffer = co_await state->write_back.make_room(file, needs.range.length);
+  if (turn.use.is_held())
+    turn.may_buffer = co_await state->write_back.make_room(file, needs.range.length, &turn.use);
   co_return std::move(turn);
 }
 
@@ -130,7 +131,11 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
     co_return meta::write_protected(file->attributes);
   if (data.empty()) co_return Result<void>();
   const u64 recalls = file->range_lease.recalls;
-  const bool covers_reads = !turn.by_range && state.leases.granted(file->id()) != LeaseMode::none;
+  // At a quota, the commit may wait for a purge for longer than a recall may.
+  const bool is_at_quota = turn.use.is_held() && !turn.may_buffer;
+  if (is_at_quota) turn.use.release();
+  const bool covers_reads =
+      !turn.by_range && !is_at_quota && state.leases.granted(file->id()) != LeaseMode::none;
   if (turn.may_buffer && state.session.may_buffer()) {
     state.recorder.took_effect(call, meta::CommitWrite::kKind);
     state.write_back.buffer(file, offset, std::move(data), append);

@@ -23,14 +23,29 @@ FlushMode mode_of(const OpenFile& file) {
 
 }  // namespace
 
-Task<Result<bool>> WriteBack::make_room(FilePtr file, u64 bytes) {
+Task<Result<bool>> WriteBack::make_room(FilePtr file, u64 bytes, LeaseCache::Use* use) {
   // These bytes are newer than the times that were set, so commit the times first.
   if (!file->changes.empty()) co_await flush(file);
   co_await wait_for_room(file, bytes);
+  if (bytes == 0 || quota_.is_enough(*file, bytes)) co_return true;
+  const KernelTrust::HeldUp waits(kernel_, file->id());
+  const auto held = use != nullptr ? std::make_shared<LeaseCache::Use>(std::move(*use)) : nullptr;
+  if (held) common_.scope.spawn(release_when_recalled(file->id(), held));
   bool may_buffer = true;
-  while (may_buffer && bytes != 0 && !quota_.is_enough(*file, bytes))
+  while (may_buffer && !quota_.is_enough(*file, bytes))
     may_buffer = co_await quota_.reserve(file, bytes, [this, file] { return flush(file); });
-  co_return may_buffer;
+  if (!held) co_return may_buffer;
+  *use = std::move(*held);
+  if (use->is_held()) co_return may_buffer;
+  if (!file->has_dirty_bytes()) file->quota.bytes = 0;  // the file may have another owner by now
+  co_return false;
+}
+
+// A reservation may wait for a purge for longer than a recall may.
+Task<void> WriteBack::release_when_recalled(InodeId inode, std::weak_ptr<LeaseCache::Use> use) {
+  constexpr runtime::Duration kCheckEvery = std::chrono::milliseconds(200);
+  while (!use.expired() && !co_await common_.stopping.wait_until(common_.env.now() + kCheckEvery))
+    if (const auto held = use.lock(); held && leases_.is_leaving(inode)) co_return held->release();
 }
 
 Task<Result<void>> WriteBack::wait_for_room(FilePtr file, u64 bytes) {

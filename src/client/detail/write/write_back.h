@@ -26,7 +26,8 @@ class WriteBack {
 
   // Waits until `bytes` more may be buffered. Returns false if no quota is left to reserve: the write must go
   // through then.
-  Task<Result<bool>> make_room(FilePtr file, u64 bytes);
+  // If the lease is recalled during a long wait for quota, it releases `use` and returns false.
+  Task<Result<bool>> make_room(FilePtr file, u64 bytes, LeaseCache::Use* use = nullptr);
   void buffer(const FilePtr& file, u64 offset, Buffer data, bool append);
   // The two halves of buffer(). The first starts no work.
   void add_to_buffer(OpenFile& file, u64 offset, Buffer data, bool append, Record lent = {});
@@ -64,6 +65,7 @@ class WriteBack {
   Task<void> release_quota(FilePtr file) { return quota_.release(std::move(file)); }
 
  private:
+  Task<void> release_when_recalled(InodeId inode, std::weak_ptr<LeaseCache::Use> use);
   auto turn_of(OpenFile& file) {
     if (file.write_back.running) held_.hurry();
     return file.write_back.lock.lock();
