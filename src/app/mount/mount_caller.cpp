@@ -24,7 +24,7 @@
 namespace claudefs::app {
 namespace {
 
-constexpr int kRefreshAttempts = 5;  // the session voids the reply to the first
+constexpr int kRefreshAttempts = 6;  // the second voids all pending replies, so the first proves nothing
 
 // The thread shares this with the CallerThread, which it may outlive.
 struct MountCalls {
@@ -94,7 +94,7 @@ client::Refresh refresh_attributes(const MountCalls& calls, int file) {
     if (::statx(file, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, &reply) != 0 ||
         ::statx(file, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_BASIC_STATS, &cached) != 0)
       return client::Refresh::unavailable;
-    if (cached.stx_size <= reply.stx_size && cached.stx_mode == reply.stx_mode &&
+    if (attempt != 0 && cached.stx_size <= reply.stx_size && cached.stx_mode == reply.stx_mode &&
         cached.stx_uid == reply.stx_uid && cached.stx_gid == reply.stx_gid)
       return client::Refresh::applied;
   }

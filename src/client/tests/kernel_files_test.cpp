@@ -384,6 +384,29 @@ TEST_F(KernelFilesTest, new_permissions_stay_in_doubt_over_a_close_and_an_open) 
   EXPECT_FALSE(a.fs->kernel_may_have_old_permissions(file));
 }
 
+// A truncation's reply gives the kernel the wider mode, so the return to the first one is a change.
+TEST_F(KernelFilesTest, permissions_in_any_reply_count) {
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = 0600})));
+  refresh_outcome = Refresh::applied;
+  notices_of(AttributesFor::status);
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = 0666})));
+  ASSERT_TRUE(cluster.run(a, a.fs->set_attributes(file, {.size = 3})));
+  a.fs->give_size(file, 3, SizeReply::unconditional);
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = 0600})));
+  notices_of(AttributesFor::status);
+  EXPECT_EQ(refreshes, 2);
+}
+
+// The client's own check knows no ID mapping, so it could deny the owner.
+TEST_F(KernelFilesTest, a_reply_about_a_closed_file_is_not_in_doubt) {
+  ASSERT_TRUE(cluster.run(a, a.fs->release(local)));
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = 0600})));
+  notices_of(AttributesFor::status);
+  EXPECT_FALSE(a.fs->kernel_may_have_old_permissions(file));
+  local = open(a, file, reading());
+  EXPECT_FALSE(a.fs->kernel_may_have_old_permissions(file));
+}
+
 // Its notifications void the reply to another user's permission check.
 TEST_F(KernelFilesTest, an_open_that_was_allowed_before_a_remote_chmod_puts_the_permissions_in_doubt) {
   ASSERT_TRUE(cluster.run(a, a.fs->release(local)));

@@ -45,7 +45,7 @@ bool FileSystem::kernel_lags(const Inode& inode) const {
 }
 
 bool FileSystem::kernel_may_have_old_permissions(InodeId inode) const {
-  return state_->kernel.files().may_have_old_permissions(inode);
+  return state_->kernel.files().may_have_ignored_permissions(inode);
 }
 
 Task<std::optional<Inode>> FileSystem::update_kernel(Inode inode, AttributesFor purpose) {
@@ -93,7 +93,12 @@ void FileSystem::give_size(InodeId inode, u64 size, SizeReply reply) {
   state_->lender.note_size(inode, size);
   if (is_in_snapshot(inode)) return;
   const FilePtr file = with_readers(*state_, inode);
-  const u64 newest = file != nullptr ? state_->files.visible(*file).size : size;
+  u64 newest = size;
+  if (file != nullptr) {
+    const Inode current = state_->files.visible(*file);
+    newest = current.size;
+    state_->kernel.files().note_open_reply(current);
+  }
   state_->kernel.files().give_size(inode, size, newest, reply, is_size_leased(*state_, inode, size));
 }
 

@@ -54,6 +54,9 @@ runtime::Duration give_attributes(const Context& context, const Shown& shown) {
   if (!shown.may_cache || context.fs.kernel_lags(inode) || context.fs.kernel_may_zero_pages(inode.id) ||
       context.moved.must_be_asked_for(inode) || context.renamed.guards(inode.id))
     return runtime::Duration(0);
+  // A recall of cached attributes would void the replies that carry new permissions.
+  if (context.owners.is_changing(inode) || context.fs.kernel_may_have_old_permissions(inode.id))
+    return runtime::Duration(0);
   if (client::is_estimate(inode)) return context.options.attributes_valid;
   return std::max(context.options.attributes_valid, context.fs.give_attributes(inode.id));
 }

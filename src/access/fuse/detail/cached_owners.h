@@ -29,7 +29,18 @@ class CachedOwners {
       row.unsettled_until = env_.now() + std::chrono::seconds(2);
       row.thread = thread;
     }
-    row.ownership = ownership;
+    if (!is_new && row.expected != ownership) row.changing_until = env_.now() + std::chrono::seconds(1);
+    row.ownership = row.expected = ownership;
+  }
+  // Call this before the reply to a SETATTR, which Linux never ignores.
+  void note_local_change(const client::Inode& inode) {
+    if (const auto at = rows_.find(inode.id); at != rows_.end()) at->second.expected = Ownership::of(inode);
+  }
+  // True until the kernel can be assumed to have applied a reply with this inode's new permissions.
+  bool is_changing(const client::Inode& inode) const {
+    const auto at = rows_.find(inode.id);
+    return at != rows_.end() &&
+           (at->second.expected != Ownership::of(inode) || env_.now() < at->second.changing_until);
   }
   std::optional<Ownership> find(InodeId inode) const {
     const auto at = rows_.find(inode);
@@ -51,8 +62,10 @@ class CachedOwners {
  private:
   struct Row {
     Ownership ownership;
+    Ownership expected;  // in the next reply, unless another mount has changed it
     u32 thread = 0;
     runtime::Instant unsettled_until{};
+    runtime::Instant changing_until{};
   };
   runtime::Env& env_;
   IdMap<InodeId, Row> rows_;

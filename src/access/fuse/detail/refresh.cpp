@@ -54,15 +54,14 @@ bool Session::is_from_refresh(const Request& request) const {
 Task<Reply> Session::answer_refresh(Request request) {
   Refreshing& run = refreshes_.at(request.node());
   run.deadline = runtime::Instant::never();  // only locked pages can delay it now
-  const bool is_first = !run.attributes;
   // The file may be closed by now. A refresh that has voided replies must still finish.
   if (auto known = context_.fs.known_attributes(request.node())) run.attributes = std::move(known);
   if (request.opcode() != FUSE_GETATTR || !run.attributes) co_return Reply::with_error(ESTALE);
   const Shown shown(*run.attributes, false);
   // Linux then ignores this reply and the older ones, which could otherwise be applied after the thread's
-  // check. A thread that never gets here voids none, since they are then the only way to change the
+  // check. Not at the first request: until Linux has applied that reply, the older ones bring the new
   // permissions.
-  if (is_first) co_await drop_node_attributes(request.header.nodeid);
+  if (++run.requests == 2) co_await drop_node_attributes(request.header.nodeid);
   co_return attributes_reply(context_, shown);
 }
 

@@ -142,6 +142,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
     std::unique_ptr<MountCaller> caller;
     runtime::Instant deadline;
     std::optional<client::Inode> attributes{};  // in the last reply to the thread
+    u32 requests = 0;
   };
   std::map<InodeId, Refreshing> refreshes_;
   // It grows so that a slow root is reached too, and stays well below the timeout of a recall.

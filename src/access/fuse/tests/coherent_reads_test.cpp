@@ -140,6 +140,25 @@ TEST_F(CoherentReadsTest, APermissionCheckWaitsUntilTheKernelHasTheNewMode) {
   EXPECT_EQ(refreshes_.started, 2);
 }
 
+TEST_F(CoherentReadsTest, NoRecallVoidsAReplyWithNewPermissions) {
+  const fuse_mkdir_in in{.mode = 0755};
+  const u64 node = ask(FUSE_MKDIR, FUSE_ROOT_ID, bytes_of(in) + name("d")).as<fuse_entry_out>().nodeid;
+  const auto is_cached = [&] {
+    return ask(FUSE_GETATTR, node, bytes_of(fuse_getattr_in{})).as<fuse_attr_out>().attr_valid != 0;
+  };
+  ASSERT_TRUE(sim::run(world_, node_, other_->set_attributes(InodeId{node}, {.mode = 0700})).value());
+  EXPECT_FALSE(is_cached());
+  EXPECT_FALSE(is_cached());
+  wire_.notices.clear();
+  const client::AttributeChange touch{.modified = meta::Time{1, 0}};
+  ASSERT_TRUE(sim::run(world_, node_, other_->set_attributes(InodeId{node}, touch)).value());
+  EXPECT_TRUE(wire_.notices.empty());
+  world_.run_for(2s);
+  EXPECT_TRUE(is_cached());
+  ASSERT_EQ(ask(FUSE_SETATTR, node, bytes_of(fuse_setattr_in{.valid = FATTR_MODE, .mode = 0750})).error, 0);
+  EXPECT_TRUE(is_cached());
+}
+
 TEST_F(CoherentReadsTest, AnotherPidNamespaceEndsTheRefreshes) {
   truncate();
   const u64 request = begin_read();

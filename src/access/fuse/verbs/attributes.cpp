@@ -82,6 +82,7 @@ Task<Result<Reply>> setattr(Context& context, Request request) {
   client::Inode inode = co_await context.fs.set_attributes(request.node(), std::move(change));
   // Linux writes no dirty page back during a truncation, so an invalidation would wait for this reply.
   if (truncates) co_return attributes_reply(context, std::move(inode));
+  context.owners.note_local_change(inode);
   co_return attributes_reply(
       context, co_await update_kernel(context, std::move(inode), client::AttributesFor::change));
 }

@@ -100,7 +100,7 @@ void KernelFiles::first_opened(const Inode& inode) {
   if (kernel_ == nullptr) return;
   File& file = files_[inode.id];
   file.may_revert = false;
-  note_permissions(file, inode, false);
+  if (note_permissions(file, inode, false)) kernel_->forget_attributes(inode.id);  // a request ends the doubt
 }
 
 void KernelFiles::doubt_size(InodeId inode) {
@@ -151,6 +151,7 @@ bool KernelFiles::must_apply(const Inode& current, AttributesFor purpose) {
   File& file = files_[current.id];
   if (!file.permissions) doubt_permissions(file);  // another process has opened it
   note_permissions(file, current, purpose == AttributesFor::change);
+  file.may_have_voided = true;  // as any write to an open file can
   const bool checks_permissions = purpose == AttributesFor::status || purpose == AttributesFor::lookup;
   if (checks_permissions && may_have_old_permissions(current.id) &&
       !CFS_MUTANT(client_voids_new_permissions)) {
@@ -167,14 +168,22 @@ void KernelFiles::note_closed_reply(const Inode& current, AttributesFor purpose)
   if (may_have_old_permissions(current.id)) note_unvoided_reply(file);
 }
 
+void KernelFiles::note_open_reply(const Inode& current) {
+  File* const file = find(current.id);
+  if (file != nullptr && file->permissions) note_permissions(*file, current, false);
+}
+
 void KernelFiles::doubt_permissions(File& file) {
+  if (common_.env.now() >= file.permissions_applied) file.may_have_voided = false;
   file.permissions_applied = runtime::Instant::never();
   file.cannot_refresh = false;
 }
 
-void KernelFiles::note_permissions(File& file, const Inode& current, bool is_local_change) {
+bool KernelFiles::note_permissions(File& file, const Inode& current, bool is_local_change) {
   const std::optional<Permissions> last = std::exchange(file.permissions, Permissions::of(current));
-  if (last && last != file.permissions && !is_local_change) doubt_permissions(file);
+  if (!last || last == file.permissions || is_local_change) return false;
+  doubt_permissions(file);
+  return true;
 }
 
 void KernelFiles::note_unvoided_reply(File& file) {
@@ -186,8 +195,16 @@ bool KernelFiles::may_have_old_permissions(InodeId inode) const {
   return file != nullptr && common_.env.now() < file->permissions_applied;
 }
 
+bool KernelFiles::may_have_ignored_permissions(InodeId inode) const {
+  const File* const file = find(inode);
+  return may_have_old_permissions(inode) &&
+         (file->may_have_voided || file->permissions_applied == runtime::Instant::never());
+}
+
 void KernelFiles::note_notification(File& file) {
-  if (common_.env.now() < file.permissions_applied) file.permissions_applied = runtime::Instant::never();
+  if (common_.env.now() >= file.permissions_applied) return;
+  file.permissions_applied = runtime::Instant::never();
+  file.may_have_voided = true;
 }
 
 Task<KernelFiles::Lock> KernelFiles::lock(InodeId inode) {

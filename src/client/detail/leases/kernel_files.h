@@ -67,8 +67,12 @@ class KernelFiles {
   bool must_apply(const Inode& current, AttributesFor purpose);
   // Instead of must_apply(), for a file that is not open. Its next open may void this reply.
   void note_closed_reply(const Inode& current, AttributesFor purpose);
+  // For any reply about an open file, since not all pass must_apply().
+  void note_open_reply(const Inode& current);
   // True if another client has changed the mode or owner, and the kernel may have ignored every reply since.
   bool may_have_old_permissions(InodeId inode) const;
+  // The same, but false if nothing could have voided a reply since.
+  bool may_have_ignored_permissions(InodeId inode) const;
 
   // Orders the notifications about a file.
   class [[nodiscard]] Lock {
@@ -142,7 +146,8 @@ class KernelFiles {
     bool may_revert = false;
     bool may_be_larger =
         false;  // than `last_size`, since it may have ignored the reply that lowered the size
-    bool cannot_refresh = false;  // so it is not tried again for these permissions
+    bool may_have_voided = false;  // a reply with these permissions
+    bool cannot_refresh = false;   // so it is not tried again for these permissions
     bool waits_for_writes = false;
     bool has_pages = false;
     bool is_stale = false;
@@ -153,8 +158,9 @@ class KernelFiles {
     return size > file.min_size && (!file.has_size || file.direct_writes != 0);
   }
   static bool exceeds_size(const File& file, u64 size) { return file.may_be_larger || size < file.last_size; }
-  static void doubt_permissions(File& file);
-  static void note_permissions(File& file, const Inode& current, bool is_local_change);
+  void doubt_permissions(File& file);
+  // Returns true if another client has changed them.
+  bool note_permissions(File& file, const Inode& current, bool is_local_change);
   void note_unvoided_reply(File& file);
   void note_notification(File& file);
   Task<void> invalidate_locked(InodeId inode);
