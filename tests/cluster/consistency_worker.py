@@ -3,6 +3,7 @@
 usage: consistency_worker.py SETUP-JSON
 """
 import contextlib
+import faulthandler
 import fcntl
 import json
 import mmap
@@ -310,6 +311,7 @@ class LibraryWorker(Worker):
 
 
 if __name__ == "__main__":
+    faulthandler.enable()  # a mapping beyond the kernel's size ends in SIGBUS
     given = json.loads(sys.argv[1])
     {"library": LibraryWorker, "kernel": KernelWorker, "shrinking": ShrinkingWorker,
      "appending": AppendingWorker, "directory": DirectoryWorker}[given["worker"]](given).run()

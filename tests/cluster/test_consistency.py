@@ -171,7 +171,8 @@ class Run:
             thread.join()
         for process, child in enumerate(workers):
             errors = child.communicate(timeout=self.seconds + 120)[1]
-            check(child.returncode == 0, f"seed {self.seed}: process {process} has failed: {tail(errors)}")
+            check(child.returncode == 0,
+                  f"seed {self.seed}: process {process} has ended with {child.returncode}: {tail(errors)}")
             with open(f"{self.pg.work}/{self.name}-{process}.history") as lines:
                 self.history += [Op(**json.loads(line)) for line in lines]
         check(not failures, f"seed {self.seed}: {failures}")
