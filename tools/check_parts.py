@@ -69,8 +69,8 @@ GATE = [
         f"tools/tidy --added --since {LINT_BASELINE}",
     ], needs=["build"], background=True),
     Part("simulator", "whole clusters with faults, power cuts and damage, from fixed seeds", [
-        f"{SIM} run --from 11 --seeds 8 --max-unjudged 25",  # the area `long` has some twenty more
-        f"{SIM} run --seeds 4 --dense --max-unjudged 25",
+        f"{SIM} run --from 11 --seeds 8 --max-unjudged 0",  # the area `long` has some twenty more
+        f"{SIM} run --seeds 4 --dense --max-unjudged 0",
         f"{SIM} run --seeds 2 --job-files",
         f"{SIM} crashes --ops 1 --sample 2",
         f"{SIM} damage --count 20 --each 10",
