@@ -43,6 +43,7 @@ constexpr UnitTest kUnitTests[] = {
     {"snapshot_", "test_simulator", "SnapshotJobs.*", true},
     {"feed_", "test_simulator", "SnapshotJobs.*", true},
     {"site_mixes_journals", "test_simulator", "TwoSites.keep_a_journal*", true},
+    {"site_forgets_intent", "test_simulator", "TwoSites.skip_holes", true},
     {"site_point_", "test_simulator", "RecoveryPoints*", true},
     {"site_dates_by_commit", "test_simulator", "TwoSites.date_a_delayed*", true},
     {"retention_", "test_simulator", "RetentionJobs.*", true},
@@ -318,6 +319,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_trusts_zeroed_gap", "test_client", "KernelFilesTest.*", true},
     {"reply_overtakes_append", "test_client", "KernelFilesTest.*", true},
     {"client_trusts_append_offset", "test_client", "KernelFilesTest.*", true},
+    {"older_answer_overtakes", "test_client", "KernelFilesTest.*", true},
     {"client_trusts_unleased_pages", "test_client", "KernelFilesTest.*", true},
     {"client_voids_new_permissions", "test_client", "KernelFilesTest.*", true},
     {"fuse_any_signal_ends_a_call", "test_access_fuse", "FuseSessionTest.ASignalEndsNoCall", true},
@@ -446,10 +448,12 @@ Killed run_unit_test(const std::string& name, const UnitTest& test) {
     out.how += fmt::format(" (not built: ninja -C build/sim {})", test.program);
     return out;
   }
-  std::vector<std::string> command{program.string(), "--gtest_brief=1", "--gtest_filter=" + filter};
+  std::vector<std::string> command{"/usr/bin/prlimit", "--cpu=unlimited", program.string(), "--gtest_brief=1",
+                                   "--gtest_filter=" + filter};
   out.seconds = processor_seconds_of(command, out.killed);
   if (!test.fails_with_it || !out.killed) return out;
   bool passes = false;
+  command[1] = fmt::format("--cpu={:.0f}", 30 + 20 * out.seconds);  // a bug may show as work without end
   command.insert(command.begin(), {"/usr/bin/env", "CLAUDEFS_MUTANT=" + name});
   out.seconds += processor_seconds_of(command, passes);
   out.killed = !passes;
