@@ -117,7 +117,8 @@ def existing_tree(pg, second):
 
 def recall_during_a_wait(pg, second):
     """A write that waits at a quota for a purge does not delay the recall of its lease, which would fence its mount."""
-    carol = 60003
+    carol, log = 60003, Path(pg.directory, "second.log")
+    logged = log.stat().st_size
     quota(pg, "set", "--user", carol, "--bytes", 4 * MIB)
     with open(f"{pg.mount}/deleted", "wb", buffering=0) as deleted, open(f"{pg.mount}/waiting", "wb") as changed:
         os.fchown(deleted.fileno(), carol, -1)
@@ -126,6 +127,7 @@ def recall_during_a_wait(pg, second):
         os.fsync(deleted.fileno())
         os.unlink(deleted.name)
         with open(f"{second}/waiting", "r+b", buffering=0) as file, ThreadPoolExecutor() as pool:
+            file.read()
             deleted.close()
             write = pool.submit(file.write, b"y" * (MIB // 2))
             time.sleep(0.5)
@@ -134,6 +136,7 @@ def recall_during_a_wait(pg, second):
             quota(pg, "clear", "--user", carol)
             check(write.result(60) == MIB // 2, "the write is short")
     check(Path(pg.mount, "waiting").read_bytes() == b"y" * (MIB // 2), "the write is lost")
+    check(b"session has expired" not in log.read_bytes()[logged:], "the mount was fenced")
 
 
 def run(context):
