@@ -32,7 +32,7 @@ endif()
 
 if(CLAUDEFS_SANITIZE STREQUAL thread)  # not on the path of a mount's I/O:
   claudefs_options("cfs_(app|manage|admin|web|site|search|migrate|kv|feed|qos|access_(nfs|s3|path))" -O0)
-elseif(CLAUDEFS_SANITIZE AND NOT CLAUDEFS_FUZZ)
+elseif(CLAUDEFS_SANITIZE)
   claudefs_options("cfs_(app|manage)" -O0)
 endif()
 if(CLAUDEFS_SANITIZE)
