@@ -290,12 +290,13 @@ class FileSystem {
   // Call this when you give the kernel the attributes. Returns how long it may trust them, and notes it for a
   // recall.
   runtime::Duration give_attributes(InodeId inode);
+  void give_uncached_attributes(InodeId inode);  // call this too if it may not trust them at all
   // The same for the answer that the name leads to `inode`; 0: that there is no such name.
   runtime::Duration give_name(InodeId parent, const std::string& name, InodeId inode);
   // Call this before a reply with a file's attributes. If a read could be older than them, it updates the
   // kernel's size and pages, and returns the attributes to reply with, which the kernel must not cache. It
   // waits for locked and dirty pages, so the reply to a truncation cannot use it.
-  Task<std::optional<Inode>> update_kernel(Inode inode, AttributesFor purpose);
+  Task<std::optional<Inode>> update_kernel(Inode inode, AttributesFor purpose, AttributeRequest request = {});
   // The same without a reply, for calls that do not ask for the size: splice, copy_file_range and faults.
   // It may wait for the kernel's writes, so it is only for a lock.
   Task<Result<void>> update_kernel(HandleId handle);
@@ -307,6 +308,8 @@ class FileSystem {
   std::optional<Inode> known_attributes(InodeId inode);
   bool kernel_may_have_old_permissions(InodeId inode) const;  // if so, its permission checks may be wrong
   bool kernel_lags(const Inode& inode) const;                 // if so, it must not cache these attributes
+  // The caller of a reply with these permissions has run again. That can save the next open a refresh.
+  void kernel_has_processed(InodeId inode, const Ownership& permissions);
   void give_size(InodeId inode, u64 size, SizeReply reply);  // with each reply that has a regular file's size
   void changed_past_kernel(InodeId inode);    // by this client, but not through the kernel's inode
   bool is_past_cache(HandleId handle) const;  // OpenFlags::past_cache

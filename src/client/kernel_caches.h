@@ -2,9 +2,11 @@
 // this interface; the client library calls it when it gives back a lease.
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "base/ids.h"
+#include "client/types.h"
 #include "runtime/env.h"
 #include "runtime/task.h"
 
@@ -14,12 +16,27 @@ inline constexpr runtime::Duration kNameTrusted = std::chrono::seconds(1);  // t
 // Linux starts a timeout when it gets the reply, and rounds it up to clock ticks of up to 10 ms.
 inline constexpr runtime::Duration kJiffyRounding = std::chrono::milliseconds(20);
 
+// What the kernel's permission checks use of an inode.
+struct Ownership {
+  u32 uid = 0;
+  u32 gid = 0;
+  u16 mode = 0;
+  static Ownership of(const Inode& inode) { return {inode.uid, inode.gid, inode.mode}; }
+  bool operator==(const Ownership&) const = default;
+};
+
 // Why the kernel wants a file's attributes.
 enum class AttributesFor : u8 {
   status,  // stat or a permission check
   read,
   change,  // Linux applies the reply to a change even if it has newer attributes
   lookup,  // it may hold the directory's lock
+};
+
+// What decides whether Linux applies the permissions in a reply.
+struct AttributeRequest {
+  runtime::Instant arrived = runtime::Instant::never();  // the default means now
+  std::optional<Ownership> last_given{};                 // in a reply of any kind
 };
 
 // What Linux does with the size in a reply.
@@ -52,8 +69,8 @@ class KernelCaches {
   // Raises the file's size to `size` if it is smaller, and changes no page. May wait like forget_content().
   virtual runtime::Task<void> extend(InodeId, u64 /*size*/) { co_return; }
   // Makes the kernel request the attributes, which is the only way to lower its size or to change the mode
-  // and owner. May wait like forget_content().
-  virtual runtime::Task<Refresh> refresh(InodeId, u32 /*generation*/) { co_return Refresh::unavailable; }
+  // and owner. It gets `current` unless newer ones are known. May wait like forget_content().
+  virtual runtime::Task<Refresh> refresh(Inode /*current*/) { co_return Refresh::unavailable; }
   // Waits until the calls that hold the inode's lock have ended, such as a cached write. So the caller must
   // not delay any request of theirs. Does nothing where refresh() is unavailable; false if that is temporary.
   virtual runtime::Task<bool> wait_for_writes(InodeId, u32 /*generation*/) { co_return true; }

@@ -4,6 +4,9 @@ import os
 import re
 import struct
 import subprocess
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from lib import IS_ROOT, Playground, Skip, call, check, claudefs, must, wait_for
@@ -17,7 +20,7 @@ def run(context):
         raise Skip("needs root, to be other users")
     pg = Playground(context.work, nodes=1).up()
     mounts = [pg.mount, pg.mount_again("with-uids", options="no_idmap")]
-    for step in (pid_namespace, rootless, capability, former_owner, squashed_root, id_mapped):
+    for step in (pid_namespace, rootless, capability, former_owner, remote_chmod, squashed_root, id_mapped):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, mounts)
     return f"{len(context.steps.results)} steps"
@@ -119,6 +122,42 @@ def former_owner(_, mounts):
                 check(False, f"the former owner may {change.__name__}")
             os.seteuid(0)
         expect(home / "f", 0, 0, 0o644)
+
+
+def remote_chmod(_, mounts):
+    """Linux must not ignore the reply to a user's permission check because others use the file or its directory."""
+    here = directory(mounts[0], "modes", 0, 0, 0o755)
+    there = Path(mounts[1], here.name)
+    (there / "f").touch()
+    os.link(there / "f", there / "link")
+    done = threading.Event()
+
+    def repeat(use):
+        while not done.is_set():
+            use()
+
+    opens = as_user("while read -r _; do if true 2>/dev/null <f; then echo opened; else echo denied; fi; done")
+    wrong = []
+    changes = [(there / "f", 0o644, 0o600)] * 150 + [(there, 0o755, 0o700)] * 50
+    with (subprocess.Popen(opens, cwd=here, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as user,
+          open(there / "f", "wb", buffering=0) as file, ThreadPoolExecutor() as pool):
+        readers = [pool.submit(repeat, use) for use in ((here / "link").read_bytes, here.stat) * 2]
+        try:
+            for n, (path, public, private) in enumerate(changes):
+                os.fchmod(file.fileno(), 0o644)
+                for mode, expected in ((public, "opened"), (private, "denied")):
+                    time.sleep(n % 5 / 1000)
+                    path.chmod(mode)
+                    if expected == "denied":
+                        file.write(b"private")
+                    user.stdin.write(b"\n")
+                    if (found := user.stdout.readline().decode().strip()) != expected:
+                        wrong.append(f"{found} with mode {mode:o}")
+        finally:
+            done.set()
+    for reader in readers:
+        reader.result()
+    check(not wrong, f"{len(wrong)} opens followed the old mode: {sorted(set(wrong))}")
 
 
 def squashed_root(pg, _):

@@ -41,6 +41,8 @@ class State {
   Task<Result<void>> flush_files();  // returns the first error
   // Returns the attributes for a reply. `reply_must_apply`: KernelFiles::must_apply().
   Task<Inode> update_kernel(FilePtr file, bool reply_must_apply = false);
+  // Only refreshes the kernel's mode and owner, also of a closed file. Returns the attributes for a reply.
+  Task<Inode> refresh_permissions(Inode inode);
 
   runtime::Env& env;
   net::Client* rpc;

@@ -36,11 +36,12 @@ struct KernelFilesTest : LeasesTest, KernelCaches {
     notices.push_back(fmt::format("size {}", size));
     co_return;
   }
-  Task<Refresh> refresh(InodeId, u32) override {
+  Task<Refresh> refresh(Inode current) override {
     ++refreshes;
     if (refresh_outcome == Refresh::unavailable) co_return refresh_outcome;
     notices.push_back("refresh");
-    a.fs->give_size(file, a.fs->known_attributes(file)->size, SizeReply::if_newest);
+    while (is_refresh_slow) co_await page_unlocked.wait();
+    a.fs->give_size(file, current.size, SizeReply::if_newest);
     co_return refresh_outcome;
   }
   Task<bool> wait_for_writes(InodeId, u32) override {
@@ -50,7 +51,7 @@ struct KernelFilesTest : LeasesTest, KernelCaches {
   }
   Task<void> forget_name(InodeId, std::string) override { co_return; }
   void unlock_page() {
-    is_page_locked = false;
+    is_page_locked = is_refresh_slow = false;
     page_unlocked.notify_all();
     cluster.world.run_for(1ms);
   }
@@ -93,6 +94,7 @@ struct KernelFilesTest : LeasesTest, KernelCaches {
   int refreshes = 0, waits_for_writes = 0;
   bool can_wait_for_writes = true;
   bool is_page_locked = false;
+  bool is_refresh_slow = false;
   runtime::Condition page_unlocked{a.node.executor()};
   runtime::Scope scope{a.node.executor()};
 };
@@ -379,6 +381,7 @@ TEST_F(KernelFilesTest, new_permissions_stay_in_doubt_over_a_close_and_an_open) 
   local = open(a, file, reading());
   EXPECT_TRUE(a.fs->kernel_may_have_old_permissions(file));
   ASSERT_TRUE(cluster.run(a, a.fs->release(local)));
+  cluster.world.run_for(200ms);
   notices_of(AttributesFor::status);
   cluster.world.run_for(2s);
   EXPECT_FALSE(a.fs->kernel_may_have_old_permissions(file));
@@ -400,9 +403,11 @@ TEST_F(KernelFilesTest, permissions_in_any_reply_count) {
 // The client's own check knows no ID mapping, so it could deny the owner.
 TEST_F(KernelFilesTest, a_reply_about_a_closed_file_is_not_in_doubt) {
   ASSERT_TRUE(cluster.run(a, a.fs->release(local)));
-  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = 0600})));
+  cluster.world.run_for(200ms);
+  const Inode changed = cluster.run(b, b.fs->set_attributes(file, {.mode = 0600})).value();
   notices_of(AttributesFor::status);
   EXPECT_FALSE(a.fs->kernel_may_have_old_permissions(file));
+  a.fs->kernel_has_processed(file, Ownership::of(changed));
   local = open(a, file, reading());
   EXPECT_FALSE(a.fs->kernel_may_have_old_permissions(file));
 }
@@ -416,6 +421,121 @@ TEST_F(KernelFilesTest, an_open_that_was_allowed_before_a_remote_chmod_puts_the_
   local = open(a, file, reading());
   cluster.world.run_for(2s);
   EXPECT_TRUE(a.fs->kernel_may_have_old_permissions(file));
+}
+
+struct ClosedFileTest : KernelFilesTest {
+  void SetUp() override {
+    KernelFilesTest::SetUp();
+    refresh_outcome = Refresh::applied;
+    ASSERT_TRUE(cluster.run(a, a.fs->release(local)));
+    cluster.world.run_for(200ms);
+  }
+  Ownership chmod_remotely() {
+    return Ownership::of(cluster.run(b, b.fs->set_attributes(file, {.mode = 0600})).value());
+  }
+};
+
+TEST_F(ClosedFileTest, an_open_refreshes_new_permissions_before_it_drops_retained_pages) {
+  chmod_remotely();
+  write_remotely(0, "O");
+  EXPECT_EQ(notices_of(AttributesFor::status), Notices{"reply"});
+  open(a, file, reading());
+  EXPECT_EQ(notices, (Notices{"reply", "refresh", "pages"}));
+  EXPECT_FALSE(a.fs->kernel_may_have_old_permissions(file));
+}
+
+TEST_F(ClosedFileTest, an_open_refreshes_new_permissions_before_it_can_write) {
+  chmod_remotely();
+  notices_of(AttributesFor::status);
+  open(a, file, {.read = false, .write = true});
+  EXPECT_EQ(notices, (Notices{"reply", "refresh"}));
+}
+
+// Linux may apply the older reply after the newer request was made, and then ignores the newer reply.
+TEST_F(ClosedFileTest, new_permissions_are_refreshed_after_an_uncached_reply) {
+  a.fs->give_uncached_attributes(file);
+  chmod_remotely();
+  EXPECT_EQ(notices_of(AttributesFor::lookup), Notices{"reply"});
+  EXPECT_EQ(notices_of(AttributesFor::status), (Notices{"refresh", "reply"}));
+}
+
+TEST_F(ClosedFileTest, new_permissions_are_refreshed_if_a_notification_has_followed_the_request) {
+  const runtime::Instant arrived = a.node.now();
+  a.fs->changed_past_kernel(file);
+  cluster.world.run_for(2s);
+  chmod_remotely();
+  const Inode changed = cluster.run(a, a.fs->get_attributes(file)).value();
+  cluster.run(a, a.fs->update_kernel(changed, AttributesFor::status, {.arrived = arrived}));
+  EXPECT_EQ(refreshes, 1);
+}
+
+TEST_F(ClosedFileTest, an_overtaken_open_does_not_bring_back_the_old_permissions) {
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = 0666})));
+  cluster.answers_after[meta::GetAttributes::kKind] = 300ms;
+  std::optional<u16> mode;
+  scope.spawn([](FileSystem* fs, InodeId inode, std::optional<u16>* seen) -> Task<void> {
+    if (const Result<Opened> opened = co_await fs->open(inode, {}).result()) *seen = opened->inode.mode;
+  }(a.fs.get(), file, &mode));
+  cluster.world.run_for(100ms);
+  chmod_remotely();
+  notices_of(AttributesFor::status);
+  cluster.world.run_for(2s);
+  EXPECT_EQ(mode, 0600);
+}
+
+TEST_F(ClosedFileTest, a_refresh_neither_distrusts_checks_nor_leaves_an_old_size) {
+  a.fs->give_uncached_attributes(file);
+  chmod_remotely();
+  is_refresh_slow = true;
+  scope.spawn(
+      [](KernelFilesTest* test) -> Task<void> { (void)co_await test->getattr(AttributesFor::status); }(this));
+  cluster.world.run_for(100ms);
+  ASSERT_EQ(refreshes, 1);
+  EXPECT_FALSE(a.fs->kernel_may_have_old_permissions(file));
+  ASSERT_TRUE(cluster.run(a, a.fs->set_attributes(file, {.size = 9})));
+  a.fs->give_size(file, 9, SizeReply::unconditional);
+  unlock_page();
+  open(a, file, reading());
+  EXPECT_EQ(notices.back(), "size 9");
+}
+
+TEST_F(ClosedFileTest, the_permissions_of_a_listing_count) {
+  const Ownership listed = Ownership::of(cluster.run(a, a.fs->get_attributes(file)).value());
+  a.fs->forget(file);
+  chmod_remotely();
+  const Inode changed = cluster.run(a, a.fs->get_attributes(file)).value();
+  cluster.run(a, a.fs->update_kernel(changed, AttributesFor::status, {.last_given = listed}));
+  open(a, file, {.read = false, .write = true});
+  EXPECT_EQ(refreshes, 1);
+}
+
+TEST_F(ClosedFileTest, new_permissions_are_refreshed_if_stale_pages_are_about_to_go) {
+  chmod_remotely();
+  size_of(a, file);
+  a.fs->changed_past_kernel(file);
+  EXPECT_EQ(notices_of(AttributesFor::status), (Notices{"refresh", "reply"}));
+}
+
+TEST_F(ClosedFileTest, the_check_after_a_voided_reply_is_distrusted_even_after_a_refresh) {
+  const Ownership permissions = chmod_remotely();
+  notices_of(AttributesFor::status);
+  a.fs->changed_past_kernel(file);
+  cluster.world.run_for(20ms);
+  a.fs->kernel_has_processed(file, permissions);
+  open(a, file, reading());
+  EXPECT_EQ(refreshes, 1);
+  EXPECT_TRUE(a.fs->kernel_may_have_old_permissions(file));
+  cluster.world.run_for(2s);
+  EXPECT_FALSE(a.fs->kernel_may_have_old_permissions(file));
+}
+
+TEST_F(KernelFilesTest, the_check_after_an_ignored_refresh_is_distrusted_even_after_the_next) {
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = 0600})));
+  for (const Refresh outcome : {Refresh::ignored, Refresh::applied}) {
+    refresh_outcome = outcome;
+    notices_of(AttributesFor::status);
+    EXPECT_TRUE(a.fs->kernel_may_have_old_permissions(file));
+  }
 }
 
 // Linux accepts the first reply for both requests.

@@ -30,7 +30,8 @@ meta::Access access_of(const OpenFlags& flags) {
 
 // Gets the attributes from the server, or from here if a lease covers them. To open for writing, also gets
 // the write lease if no other client holds a lease on the file.
-Task<Result<meta::InodeReply>> attributes_to_open(State& state, InodeId inode, OpenFlags flags) {
+Task<Result<meta::InodeReply>> attributes_to_open(State& state, InodeId inode, OpenFlags flags,
+                                                  bool is_retry = false) {
   const bool write = flags.write;
   meta::GetAttributes get;
   get.inode = inode;
@@ -56,7 +57,11 @@ Task<Result<meta::InodeReply>> attributes_to_open(State& state, InodeId inode, O
   } else {
     reply = co_await state.session.ask(inode.shard(), std::move(get)).result();
   }
-  if (reply) state.leases.learn_attributes(started, reply->inode);
+  if (!reply) co_return reply;
+  state.leases.learn_attributes(started, reply->inode);
+  // If a newer answer has overtaken this one, a refresh would give the kernel the old permissions again.
+  if (!is_retry && state.kernel.files().had_other_permissions(reply->inode))
+    co_return co_await attributes_to_open(state, inode, std::move(flags), true);
   co_return reply;
 }
 
@@ -108,6 +113,8 @@ Task<Result<Opened>> FileSystem::open_unaudited(InodeId inode, OpenFlags flags) 
   meta::InodeReply reply = co_await attributes_to_open(state, inode, flags);
   // The kernel would drop them after the reply, which is too late for a concurrent open.
   while (has_stale_pages(state, reply.inode)) {
+    if (state.kernel.files().must_refresh_permissions(inode))
+      (void)co_await state.refresh_permissions(reply.inode);
     co_await state.kernel.files().invalidate(inode);
     state.kernel.files().end_retention(inode);
     reply = co_await attributes_to_open(state, inode, flags);
@@ -136,8 +143,12 @@ Task<Result<Opened>> FileSystem::open_unaudited(InodeId inode, OpenFlags flags) 
   file->was_open_before = seen.has_value();
   state.files.pages().set(inode, version);
   co_await state.purge_guard.tell(inode);
-  if (file->handles == 1) state.kernel.files().first_opened(reply.inode);
+  if (file->handles == 1) state.kernel.files().first_opened(state.files.visible(*file));
   if (flags.truncate) give_size(inode, 0, SizeReply::unconditional);
+  // A write or notification would void the pending replies to permission checks. A truncation may keep the
+  // dirty pages of other handles from being written, and the refresh could wait for those.
+  if (state.kernel.files().must_refresh_permissions(inode) && (!flags.truncate || file->handles == 1))
+    (void)co_await state.refresh_permissions(reply.inode);
   // Mappings and splice will not ask for the size.
   if (flags.read && !flags.truncate && kernel_lags(state.files.visible(*file)))
     (void)co_await state.update_kernel(file);

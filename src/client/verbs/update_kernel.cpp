@@ -19,11 +19,29 @@ bool is_size_leased(const State& state, InodeId inode, u64 size) {
   return file->attributes.data_version >= leased->data_version && state.files.visible(*file).size == size;
 }
 
+// During a replay, the size lacks the buffered bytes.
+Task<bool> refresh_kernel(State& state, Inode current) {
+  KernelFiles& kernel = state.kernel.files();
+  if (!state.session.is_replaying()) co_return co_await kernel.refresh(std::move(current));
+  if (!kernel.needs_refresh(current)) co_return true;
+  kernel.note_failed_refresh(current.id);
+  co_return false;
+}
+
 }  // namespace
+
+Task<Inode> State::refresh_permissions(Inode inode) {
+  const KernelFiles::Lock lock = co_await kernel.files().lock(inode.id);
+  const FilePtr file = with_readers(*this, inode.id);
+  inode = file != nullptr ? files.visible(*file) : kernel.files().with_last_permissions(std::move(inode));
+  if (kernel.files().must_refresh_permissions(inode.id)) (void)co_await refresh_kernel(*this, inode);
+  if (file == nullptr) kernel.files().doubt_size(inode.id);  // a local truncation may be newer than `inode`
+  co_return inode;
+}
 
 Task<Inode> State::update_kernel(FilePtr file, bool reply_must_apply) {
   const KernelFiles::Lock lock = co_await kernel.files().lock(file->id());
-  const bool is_refreshed = co_await kernel.files().refresh(files.visible(*file));
+  const bool is_refreshed = co_await refresh_kernel(*this, files.visible(*file));
   const Inode current = files.visible(*file);
   if (!is_refreshed && reply_must_apply) co_return current;
   const bool is_leased = is_size_leased(*this, current.id, current.size);
@@ -34,7 +52,6 @@ Task<Inode> State::update_kernel(FilePtr file, bool reply_must_apply) {
 
 std::optional<Inode> FileSystem::known_attributes(InodeId inode) {
   const FilePtr file = state_->files.find(inode);
-  // During a replay, the size lacks the buffered bytes.
   if (file == nullptr || state_->session.is_replaying()) return std::nullopt;
   if (const Inode* const leased = state_->leases.attributes(inode)) file->learn(*leased);
   return state_->files.visible(*file);
@@ -48,12 +65,25 @@ bool FileSystem::kernel_may_have_old_permissions(InodeId inode) const {
   return state_->kernel.files().may_have_ignored_permissions(inode);
 }
 
-Task<std::optional<Inode>> FileSystem::update_kernel(Inode inode, AttributesFor purpose) {
-  const FilePtr file = with_readers(*state_, inode.id);
+void FileSystem::give_uncached_attributes(InodeId inode) {
+  if (!is_in_snapshot(inode)) state_->kernel.files().note_uncached_reply(inode);
+}
+
+void FileSystem::kernel_has_processed(InodeId inode, const Ownership& permissions) {
+  state_->kernel.files().note_processed(inode, permissions);
+}
+
+Task<std::optional<Inode>> FileSystem::update_kernel(Inode inode, AttributesFor purpose,
+                                                     AttributeRequest request) {
+  FilePtr file = with_readers(*state_, inode.id);
   KernelFiles& kernel = state_->kernel.files();
   if (file == nullptr) {
-    if (!is_in_snapshot(inode.id)) kernel.note_closed_reply(inode, purpose);
-    co_return std::nullopt;
+    if (is_in_snapshot(inode.id) || !kernel.note_closed_reply(inode, purpose, request))
+      co_return std::nullopt;
+    inode = co_await state_->refresh_permissions(std::move(inode));
+    file = with_readers(*state_, inode.id);
+    if (file == nullptr) co_return inode;
+    co_return co_await state_->update_kernel(file, kernel.must_apply(state_->files.visible(*file), purpose));
   }
   const bool must_apply = kernel.must_apply(inode, purpose);
   if (!kernel.needs_refresh(inode)) {

@@ -48,8 +48,7 @@ runtime::Duration give_name(const Context& context, InodeId parent, const std::s
   return std::max(context.options.entry_valid, context.fs.give_name(parent, name, inode.id));
 }
 
-// How long the kernel may keep the attributes.
-runtime::Duration give_attributes(const Context& context, const Shown& shown) {
+runtime::Duration attributes_timeout(const Context& context, const Shown& shown) {
   const client::Inode& inode = shown.inode;
   if (!shown.may_cache || context.fs.kernel_lags(inode) || context.fs.kernel_may_zero_pages(inode.id) ||
       context.moved.must_be_asked_for(inode) || context.renamed.guards(inode.id))
@@ -59,6 +58,13 @@ runtime::Duration give_attributes(const Context& context, const Shown& shown) {
     return runtime::Duration(0);
   if (client::is_estimate(inode)) return context.options.attributes_valid;
   return std::max(context.options.attributes_valid, context.fs.give_attributes(inode.id));
+}
+
+// How long the kernel may keep the attributes.
+runtime::Duration give_attributes(const Context& context, const Shown& shown) {
+  const runtime::Duration timeout = attributes_timeout(context, shown);
+  if (timeout <= runtime::Duration(0)) context.fs.give_uncached_attributes(shown.inode.id);
+  return timeout;
 }
 
 client::SizeReply size_reply(const Context& context, const Request& request, InodeId inode) {
@@ -90,9 +96,10 @@ fuse_attr attributes_of(const client::Inode& inode) {
   return out;
 }
 
-Task<Shown> update_kernel(Context& context, client::Inode inode, client::AttributesFor purpose) {
-  if (inode.type != client::FileType::regular) co_return Shown(std::move(inode));
-  std::optional<client::Inode> newer = co_await context.fs.update_kernel(inode, purpose);
+Task<Shown> update_kernel(Context& context, client::Inode inode, client::AttributesFor purpose,
+                          runtime::Instant arrived) {
+  const client::AttributeRequest request{arrived, context.owners.find(inode.id)};
+  std::optional<client::Inode> newer = co_await context.fs.update_kernel(inode, purpose, request);
   co_return newer ? Shown(std::move(*newer), false) : Shown(std::move(inode));
 }
 

@@ -4,18 +4,12 @@
 #include <optional>
 
 #include "base/id_map.h"
-#include "client/types.h"
+#include "client/kernel_caches.h"
 #include "runtime/env.h"
 
 namespace claudefs::access::fuse::detail {
 
-struct Ownership {
-  u32 uid = 0;
-  u32 gid = 0;
-  u16 mode = 0;
-  static Ownership of(const client::Inode& inode) { return {inode.uid, inode.gid, inode.mode}; }
-  bool operator==(const Ownership&) const = default;
-};
+using client::Ownership;
 
 class CachedOwners {
  public:
@@ -30,6 +24,7 @@ class CachedOwners {
       row.thread = thread;
     }
     if (!is_new && row.expected != ownership) row.changing_until = env_.now() + std::chrono::seconds(1);
+    row.last_thread = thread;
     row.ownership = row.expected = ownership;
   }
   // Call this before the reply to a SETATTR, which Linux never ignores.
@@ -45,6 +40,12 @@ class CachedOwners {
   std::optional<Ownership> find(InodeId inode) const {
     const auto at = rows_.find(inode);
     return at == rows_.end() ? std::nullopt : std::optional(at->second.ownership);
+  }
+  // For a request of `thread`, which proves that Linux has processed the earlier replies to that thread.
+  std::optional<Ownership> processed_by(InodeId inode, u32 thread) const {
+    const auto at = rows_.find(inode);
+    if (at == rows_.end() || thread == 0 || at->second.last_thread != thread) return std::nullopt;
+    return at->second.ownership;
   }
   // If the kernel has only just learned of a new owner, returns the thread that did. A request of another
   // thread may have been checked against the previous owner.
@@ -64,6 +65,7 @@ class CachedOwners {
     Ownership ownership;
     Ownership expected;  // in the next reply, unless another mount has changed it
     u32 thread = 0;
+    u32 last_thread = 0;
     runtime::Instant unsettled_until{};
     runtime::Instant changing_until{};
   };

@@ -7,7 +7,7 @@
 
 namespace claudefs::access::fuse::detail {
 
-bool precedes_reads(const Request& request) {
+bool is_getattr_or_lock(const Request& request) {
   if (request.opcode() == FUSE_GETATTR) return true;
   const bool changes_lock = request.opcode() == FUSE_SETLK || request.opcode() == FUSE_SETLKW;
   return changes_lock && request.as<fuse_lk_in>().lk.type != F_UNLCK;

@@ -94,8 +94,9 @@ struct Shown {
   client::Inode inode;
   bool may_cache;
 };
-// For a file that may be open: FileSystem::update_kernel.
-Task<Shown> update_kernel(Context& context, client::Inode inode, client::AttributesFor purpose);
+// For an inode that the kernel may have: FileSystem::update_kernel.
+Task<Shown> update_kernel(Context& context, client::Inode inode, client::AttributesFor purpose,
+                          runtime::Instant arrived = runtime::Instant::never());
 // Answers for the name in `parent`. `inode` may lack some of the attributes.
 fuse_entry_out entry_of(const Context& context, InodeId parent, const std::string& name, const Shown& shown);
 fuse_attr_out attr_out_of(const Context& context, const Shown& shown);

@@ -7,24 +7,28 @@ namespace claudefs::access::fuse::detail {
 // arrives. The thread may wait for the root's attributes, which may wait for that recall. Or its request
 // bears an ID of another PID namespace, is not recognised, and waits for the lock too. A probe tells these
 // apart.
-Task<client::Refresh> Session::refresh(InodeId inode, u32 generation) {
+Task<client::Refresh> Session::refresh(client::Inode current) {
   refresh_awaits_probe_ = probe_.is_pending() && refresh_awaits_probe_;
   if (!context_.options.refresh || probe_.thread_ids() == ThreadIds::foreign)
     co_return client::Refresh::unavailable;
   if (is_reading() && !refresh_awaits_probe_) {
-    if (const std::optional<client::Refresh> outcome = co_await run_refresh(inode, generation))
-      co_return *outcome;
+    if (const std::optional<client::Refresh> outcome = co_await run_refresh(current)) co_return *outcome;
   }
-  repeat_reads(inode);
+  if (context_.node_of(current.id) != FUSE_ROOT_ID) repeat_reads(current.id);  // the probe asks for the root
   co_return client::Refresh::ignored;
 }
 
-Task<std::optional<client::Refresh>> Session::run_refresh(InodeId inode, u32 generation) {
-  std::unique_ptr<MountCaller> caller = context_.options.refresh(context_.node_of(inode), generation);
+Task<std::optional<client::Refresh>> Session::run_refresh(client::Inode current) {
+  const InodeId inode = current.id;
+  const u64 node = context_.node_of(inode);
+  const u32 generation =
+      node == FUSE_ROOT_ID ? 0 : client::generation_of(current);  // no reply sets the root's
+  std::unique_ptr<MountCaller> caller = context_.options.refresh(node, generation);
   if (caller == nullptr) co_return client::Refresh::unavailable;
   CFS_CHECK(!refreshes_.contains(inode));
   runtime::Backoff timeout = refresh_timeout_;
-  const Refreshing& run = refreshes_[inode] = {std::move(caller), env_.now() + timeout.next()};
+  const Refreshing& run =
+      refreshes_[inode] = {std::move(caller), env_.now() + timeout.next(), std::move(current)};
   const bool was_reading =
       co_await poll_until([&] { return run.caller->has_ended() || env_.now() >= run.deadline; });
   std::optional<client::Refresh> outcome;
@@ -54,10 +58,9 @@ bool Session::is_from_refresh(const Request& request) const {
 Task<Reply> Session::answer_refresh(Request request) {
   Refreshing& run = refreshes_.at(request.node());
   run.deadline = runtime::Instant::never();  // only locked pages can delay it now
-  // The file may be closed by now. A refresh that has voided replies must still finish.
-  if (auto known = context_.fs.known_attributes(request.node())) run.attributes = std::move(known);
-  if (request.opcode() != FUSE_GETATTR || !run.attributes) co_return Reply::with_error(ESTALE);
-  const Shown shown(*run.attributes, false);
+  if (auto known = context_.fs.known_attributes(request.node())) run.attributes = std::move(*known);
+  if (request.opcode() != FUSE_GETATTR) co_return Reply::with_error(ESTALE);
+  const Shown shown(run.attributes, false);
   // Linux then ignores this reply and the older ones, which could otherwise be applied after the thread's
   // check. Not at the first request: until Linux has applied that reply, the older ones bring the new
   // permissions.

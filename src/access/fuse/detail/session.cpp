@@ -148,7 +148,7 @@ void Session::submit(Request request, const Buffer& packet) {
       return scope_.spawn(answer_error(request.header.unique, 0));
     default:
       request.inode = context_.inode_of(request.header.nodeid);
-      const bool may_be_passed_on = precedes_reads(request);
+      const bool may_be_passed_on = is_getattr_or_lock(request);
       return scope_.spawn(serve(std::move(request), may_be_passed_on ? packet : Buffer()));
   }
 }
@@ -231,7 +231,7 @@ Task<void> Session::serve_now(Request request, Pending* pending) {
   if (request.opcode() == FUSE_GETATTR && context_.renamed.guards(request.node()))
     co_await context_.renamed.validate(request.node(), request.header.pid);
   const auto attempt = [&] {
-    return precedes_reads(request) ? dispatch_until_coherent(request, pending) : dispatch(request);
+    return is_getattr_or_lock(request) ? dispatch_until_coherent(request, pending) : dispatch(request);
   };
   Result<Reply> outcome = co_await attempt().result();
   while (context_.rename_races.take_recheck(request)) outcome = co_await dispatch(request).result();

@@ -17,8 +17,7 @@ namespace claudefs::access::fuse::detail {
 
 class SpreadDevice;
 
-// True for a GETATTR, and for a request to take a lock.
-bool precedes_reads(const Request& request);
+bool is_getattr_or_lock(const Request& request);
 
 class Session final : public FuseSession, public client::KernelCaches, public client::LoanUser {
  public:
@@ -39,7 +38,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   Task<void> forget_content(InodeId inode) override;
   Task<void> forget_range(InodeId inode, u64 offset, u64 length) override;
   Task<void> extend(InodeId inode, u64 size) override;
-  Task<client::Refresh> refresh(InodeId inode, u32 generation) override;
+  Task<client::Refresh> refresh(client::Inode current) override;
   Task<bool> wait_for_writes(InodeId inode, u32 generation) override;
   Task<void> forget_name(InodeId parent, std::string name) override;
   Task<void> catch_up() override;
@@ -60,7 +59,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
     bool answered = false;
     Buffer packet;             // of a request that a handover may pass on
     bool is_parked = false;    // until the recovery has ended
-    InodeId reads{};           // the file, if precedes_reads()
+    InodeId reads{};           // the file, if is_getattr_or_lock()
     bool must_repeat = false;  // a wait for that file's size or pages was cut short
   };
 
@@ -108,7 +107,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   Task<void> wait_in_background(InodeId inode, client::HandleId handle);
   Task<SystemCall> system_call_of(const Pending* pending);  // not_yet_known: the wait was cut short
   // refresh.cpp
-  Task<std::optional<client::Refresh>> run_refresh(InodeId inode, u32 generation);  // nothing: likewise
+  Task<std::optional<client::Refresh>> run_refresh(client::Inode current);  // nothing: likewise
   bool is_from_refresh(const Request& request) const;
   Task<Reply> answer_refresh(Request request);
 
@@ -141,7 +140,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   struct Refreshing {
     std::unique_ptr<MountCaller> caller;
     runtime::Instant deadline;
-    std::optional<client::Inode> attributes{};  // in the last reply to the thread
+    client::Inode attributes;  // the newest that were known
     u32 requests = 0;
   };
   std::map<InodeId, Refreshing> refreshes_;

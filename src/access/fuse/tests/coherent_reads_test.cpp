@@ -140,6 +140,40 @@ TEST_F(CoherentReadsTest, APermissionCheckWaitsUntilTheKernelHasTheNewMode) {
   EXPECT_EQ(refreshes_.started, 2);
 }
 
+TEST_F(CoherentReadsTest, AnOpenNeedsNoRefreshIfItsThreadHasSeenTheNewMode) {
+  refreshes_.have_ended = true;
+  const auto refreshes_after = [&](u16 mode, const std::vector<u32>& checking_threads) {
+    ask(FUSE_RELEASE, file_.node, bytes_of(fuse_release_in{.fh = file_.handle}));
+    EXPECT_TRUE(sim::run(world_, node_, other_->set_attributes(InodeId{file_.node}, {.mode = mode})).value());
+    world_.run_for(2s);
+    refreshes_.started = 0;
+    for (const u32 thread : checking_threads) {
+      thread_ = thread;
+      ask(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{}));
+    }
+    thread_ = checking_threads.front();
+    file_.handle = ask(FUSE_OPEN, file_.node, bytes_of(fuse_open_in{})).as<fuse_open_out>().fh;
+    EXPECT_TRUE(answered(begin_read()));
+    return refreshes_.started;
+  };
+  EXPECT_EQ(refreshes_after(0600, {7}), 0);
+  EXPECT_EQ(refreshes_after(0660, {7, 8}), 1);
+  EXPECT_EQ(refreshes_after(0664, {0}), 1);
+}
+
+// The probe that follows a timeout asks for the root's attributes, so that request must not wait for it.
+TEST_F(CoherentReadsTest, TheNewModeOfABusyRootIsRefreshedButNotAwaited) {
+  const InodeId root = fs_->volume().root;
+  ask(FUSE_GETATTR, FUSE_ROOT_ID, bytes_of(fuse_getattr_in{}));
+  ASSERT_TRUE(sim::run(world_, node_, other_->set_attributes(root, {.mode = 0700})).value());
+  fs_->give_uncached_attributes(root);  // as a reply that was under way would
+  const u64 request = post(FUSE_GETATTR, FUSE_ROOT_ID, bytes_of(fuse_getattr_in{}));
+  EXPECT_FALSE(answered(request, 500ms));
+  EXPECT_TRUE(answered(request, 1s));
+  EXPECT_EQ(refreshes_.started, 1);
+  EXPECT_EQ(probes_.started, 1);
+}
+
 TEST_F(CoherentReadsTest, NoRecallVoidsAReplyWithNewPermissions) {
   const fuse_mkdir_in in{.mode = 0755};
   const u64 node = ask(FUSE_MKDIR, FUSE_ROOT_ID, bytes_of(in) + name("d")).as<fuse_entry_out>().nodeid;
@@ -147,6 +181,7 @@ TEST_F(CoherentReadsTest, NoRecallVoidsAReplyWithNewPermissions) {
     return ask(FUSE_GETATTR, node, bytes_of(fuse_getattr_in{})).as<fuse_attr_out>().attr_valid != 0;
   };
   ASSERT_TRUE(sim::run(world_, node_, other_->set_attributes(InodeId{node}, {.mode = 0700})).value());
+  world_.run_for(2s);
   EXPECT_FALSE(is_cached());
   EXPECT_FALSE(is_cached());
   wire_.notices.clear();

@@ -38,8 +38,9 @@ Task<Result<Reply>> getattr(Context& context, Request request) {
   const auto in = request.as<fuse_getattr_in>();
   const bool reads = (in.getattr_flags & FUSE_GETATTR_FH) != 0;
   const auto purpose = reads ? client::AttributesFor::read : client::AttributesFor::status;
+  const runtime::Instant arrived = context.env.now();
   client::Inode inode = co_await attributes_now(context, request.node());
-  co_return attributes_reply(context, co_await update_kernel(context, std::move(inode), purpose));
+  co_return attributes_reply(context, co_await update_kernel(context, std::move(inode), purpose, arrived));
 }
 
 // The kernel sends this instead of GETATTR if the caller wants the time of birth.

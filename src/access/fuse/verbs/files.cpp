@@ -86,6 +86,8 @@ Task<Result<Reply>> open(Context& context, Request request) {
   flags.call = request.call();
   if (context.passthrough && context.passthrough->redirects_writer(request, flags))
     co_return Reply::with_error(ESTALE);
+  if (const auto ownership = context.owners.processed_by(request.node(), request.header.pid))
+    context.fs.kernel_has_processed(request.node(), *ownership);
   Result<client::Opened> tried = co_await open_existing(context, request.node(), flags, in.flags).result();
   // After access_denied, the request may run again with other credentials.
   if (!tried && tried.error().code != Errc::access_denied && context.passthrough)

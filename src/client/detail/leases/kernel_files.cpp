@@ -11,6 +11,7 @@ namespace {
 // Lets the read that fetched stale pages copy them first. Only the age of mapped pages depends on it.
 constexpr runtime::Duration kStalePagesLifetime = std::chrono::milliseconds(10);
 constexpr runtime::Duration kReplyAppliedAfter = std::chrono::seconds(1);
+constexpr runtime::Duration kRequestArrivesWithin = std::chrono::milliseconds(100);
 
 }  // namespace
 
@@ -100,7 +101,7 @@ void KernelFiles::first_opened(const Inode& inode) {
   if (kernel_ == nullptr) return;
   File& file = files_[inode.id];
   file.may_revert = false;
-  if (note_permissions(file, inode, false)) kernel_->forget_attributes(inode.id);  // a request ends the doubt
+  if (note_permissions(file, inode, false)) void_replies(inode.id);  // a request ends the doubt
 }
 
 void KernelFiles::doubt_size(InodeId inode) {
@@ -129,9 +130,9 @@ bool KernelFiles::lags(const Inode& current) const {
 
 bool KernelFiles::is_current(const Inode& current, bool has_readers) const {
   const File& file = *find(current.id);
-  const bool has_permissions = file.permissions ? file.permissions == Permissions::of(current) : !has_readers;
+  const bool has_permissions = file.permissions ? file.permissions == Ownership::of(current) : !has_readers;
   return !lags(current) && !file.is_stale && !file.retained_version && has_permissions &&
-         !may_have_old_permissions(current.id);
+         common_.env.now() >= std::max(file.permissions_applied, file.distrust_checks_until);
 }
 
 bool KernelFiles::writers_know_size(InodeId inode, u64 size) const {
@@ -142,8 +143,7 @@ bool KernelFiles::writers_know_size(InodeId inode, u64 size) const {
 bool KernelFiles::needs_refresh(const Inode& current) const {
   const File* const file = find(current.id);
   return kernel_ != nullptr && file != nullptr && !CFS_MUTANT(client_relies_on_smaller_size_reply) &&
-         (exceeds_size(*file, current.size) ||
-          (may_have_old_permissions(current.id) && !file->cannot_refresh));
+         (exceeds_size(*file, current.size) || must_refresh_permissions(current.id));
 }
 
 bool KernelFiles::must_apply(const Inode& current, AttributesFor purpose) {
@@ -151,7 +151,6 @@ bool KernelFiles::must_apply(const Inode& current, AttributesFor purpose) {
   File& file = files_[current.id];
   if (!file.permissions) doubt_permissions(file);  // another process has opened it
   note_permissions(file, current, purpose == AttributesFor::change);
-  file.may_have_voided = true;  // as any write to an open file can
   const bool checks_permissions = purpose == AttributesFor::status || purpose == AttributesFor::lookup;
   if (checks_permissions && may_have_old_permissions(current.id) &&
       !CFS_MUTANT(client_voids_new_permissions)) {
@@ -161,11 +160,51 @@ bool KernelFiles::must_apply(const Inode& current, AttributesFor purpose) {
   return purpose != AttributesFor::change && current.size < file.last_size;
 }
 
-void KernelFiles::note_closed_reply(const Inode& current, AttributesFor purpose) {
-  if (kernel_ == nullptr) return;
+bool KernelFiles::note_closed_reply(const Inode& current, AttributesFor purpose,
+                                    const AttributeRequest& request) {
+  if (kernel_ == nullptr) return false;
   File& file = files_[current.id];
+  if (request.last_given && !may_have_old_permissions(current.id)) file.permissions = request.last_given;
   note_permissions(file, current, purpose == AttributesFor::change);
-  if (may_have_old_permissions(current.id)) note_unvoided_reply(file);
+  if (!may_have_old_permissions(current.id)) return false;
+  const bool may_be_ignored = file.is_stale || locked_.contains(current.id) ||
+                              std::min(request.arrived, common_.env.now()) < file.requests_void_until;
+  // The reply to a lookup is not cached, so a permission check asks again.
+  if (may_be_ignored && !file.cannot_refresh && !CFS_MUTANT(client_trusts_reply_about_closed_file))
+    return purpose == AttributesFor::status;
+  note_unvoided_reply(file);
+  return false;
+}
+
+void KernelFiles::note_uncached_reply(InodeId inode) {
+  if (kernel_ != nullptr) files_[inode].uncached_replies_applied = common_.env.now() + kReplyAppliedAfter;
+}
+
+void KernelFiles::note_voided_requests(InodeId inode) {
+  if (File* const file = find(inode))
+    file->requests_void_until =
+        std::max(file->requests_void_until, common_.env.now() + kRequestArrivesWithin);
+}
+
+void KernelFiles::note_processed(InodeId inode, const Ownership& permissions) {
+  File* const file = find(inode);
+  if (file != nullptr && file->permissions == permissions &&
+      file->permissions_applied != runtime::Instant::never() && !may_have_ignored_permissions(inode))
+    file->permissions_applied = {};
+}
+
+bool KernelFiles::had_other_permissions(const Inode& inode) const {
+  const File* const file = find(inode.id);
+  return file != nullptr && file->permissions && file->permissions != Ownership::of(inode);
+}
+
+Inode KernelFiles::with_last_permissions(Inode inode) const {
+  const File* const file = find(inode.id);
+  if (file == nullptr || !file->permissions) return inode;
+  inode.uid = file->permissions->uid;
+  inode.gid = file->permissions->gid;
+  inode.mode = file->permissions->mode;
+  return inode;
 }
 
 void KernelFiles::note_open_reply(const Inode& current) {
@@ -174,13 +213,14 @@ void KernelFiles::note_open_reply(const Inode& current) {
 }
 
 void KernelFiles::doubt_permissions(File& file) {
-  if (common_.env.now() >= file.permissions_applied) file.may_have_voided = false;
+  if (common_.env.now() >= file.permissions_applied) file.has_failed_refresh = false;
   file.permissions_applied = runtime::Instant::never();
   file.cannot_refresh = false;
+  file.requests_void_until = std::max(file.requests_void_until, file.uncached_replies_applied);
 }
 
 bool KernelFiles::note_permissions(File& file, const Inode& current, bool is_local_change) {
-  const std::optional<Permissions> last = std::exchange(file.permissions, Permissions::of(current));
+  const std::optional<Ownership> last = std::exchange(file.permissions, Ownership::of(current));
   if (!last || last == file.permissions || is_local_change) return false;
   doubt_permissions(file);
   return true;
@@ -195,16 +235,29 @@ bool KernelFiles::may_have_old_permissions(InodeId inode) const {
   return file != nullptr && common_.env.now() < file->permissions_applied;
 }
 
+bool KernelFiles::must_refresh_permissions(InodeId inode) const {
+  return may_have_old_permissions(inode) && !find(inode)->cannot_refresh;
+}
+
 bool KernelFiles::may_have_ignored_permissions(InodeId inode) const {
   const File* const file = find(inode);
-  return may_have_old_permissions(inode) &&
-         (file->may_have_voided || file->permissions_applied == runtime::Instant::never());
+  return file != nullptr && (common_.env.now() < file->distrust_checks_until ||
+                             (may_have_old_permissions(inode) && file->has_failed_refresh));
+}
+
+void KernelFiles::note_failed_refresh(InodeId inode) {
+  if (!may_have_old_permissions(inode)) return;
+  File& file = *find(inode);
+  file.has_failed_refresh = true;
+  file.permissions_applied = runtime::Instant::never();
+  file.distrust_checks_until = common_.env.now() + kReplyAppliedAfter;
 }
 
 void KernelFiles::note_notification(File& file) {
   if (common_.env.now() >= file.permissions_applied) return;
+  if (file.permissions_applied != runtime::Instant::never())  // a reply went out without a refresh
+    file.distrust_checks_until = common_.env.now() + kReplyAppliedAfter;
   file.permissions_applied = runtime::Instant::never();
-  file.may_have_voided = true;
 }
 
 Task<KernelFiles::Lock> KernelFiles::lock(InodeId inode) {
@@ -216,19 +269,20 @@ Task<KernelFiles::Lock> KernelFiles::lock(InodeId inode) {
 KernelFiles::Lock::~Lock() {
   if (files_ == nullptr) return;
   files_->locked_.erase(inode_);
+  files_->note_voided_requests(inode_);
   files_->idle_.notify_all();
 }
 
 Task<bool> KernelFiles::refresh(Inode current) {
   CFS_CHECK(locked_.contains(current.id));
   if (!needs_refresh(current)) co_return true;
-  const std::optional<Permissions> before = files_[current.id].permissions;
-  note_notification(files_[current.id]);
-  const Refresh outcome = co_await kernel_->refresh(current.id, generation_of(current));
+  const Refresh outcome = co_await kernel_->refresh(current);
   if (File* const file = find(current.id)) {
     file->may_be_larger = outcome == Refresh::ignored;
     file->cannot_refresh = outcome == Refresh::unavailable;
-    if (outcome == Refresh::applied && file->permissions == before) file->permissions_applied = {};
+    if (outcome != Refresh::applied) note_failed_refresh(current.id);
+    if (outcome == Refresh::applied && file->permissions == Ownership::of(current))
+      file->permissions_applied = {};
   }
   co_return outcome == Refresh::applied;
 }
@@ -275,6 +329,7 @@ bool KernelFiles::may_zero_pages(InodeId inode) const {
 }
 
 void KernelFiles::last_writer_closed(InodeId inode) {
+  note_voided_requests(inode);  // by its writes
   if (may_zero_pages(inode)) mark_stale(inode);
   if (File* const file = find(inode)) file->settled_raises = file->raises;
 }
@@ -338,6 +393,7 @@ Task<void> KernelFiles::invalidate_range(InodeId inode, u64 offset, u64 length) 
 }
 
 void KernelFiles::void_replies(InodeId inode) {
+  note_voided_requests(inode);
   if (kernel_ != nullptr) kernel_->forget_attributes(inode);
 }
 

@@ -1,4 +1,5 @@
-// The kernel's size and pages of each regular file, and the notifications that bring them up to date.
+// The kernel's size and pages of each regular file, its permissions of each inode, and the notifications that
+// bring them up to date.
 //
 // Linux may ignore any reply with attributes, and then reads with its old size and pages. So no reply is
 // relied on: the client updates both itself before it replies. docs/architecture/kernel.md#size-and-pages
@@ -65,13 +66,24 @@ class KernelFiles {
   // A notification makes Linux ignore the pending replies. Returns true if this one must not be ignored,
   // because only a reply can lower the size or change permissions. Call it once for each reply.
   bool must_apply(const Inode& current, AttributesFor purpose);
-  // Instead of must_apply(), for a file that is not open. Its next open may void this reply.
-  void note_closed_reply(const Inode& current, AttributesFor purpose);
+  // Instead of must_apply(), for any inode but an open file. Returns true if a refresh must come first,
+  // because Linux may ignore the reply. Otherwise that is left to the next open.
+  [[nodiscard]] bool note_closed_reply(const Inode& current, AttributesFor purpose,
+                                       const AttributeRequest& request);
+  // No recall voids such a reply. Linux may apply it after a change, and then ignores the pending replies.
+  void note_uncached_reply(InodeId inode);
+  void note_voided_requests(InodeId inode);  // Linux ignores the replies to all that it has made so far
+  // Linux has applied or ignored a reply with these permissions. If nothing has voided it, the doubt ends.
+  void note_processed(InodeId inode, const Ownership& permissions);
+  bool had_other_permissions(const Inode& inode) const;  // in the last reply
+  // Attributes that have waited may be older than those of the last reply.
+  Inode with_last_permissions(Inode inode) const;
   // For any reply about an open file, since not all pass must_apply().
   void note_open_reply(const Inode& current);
   // True if another client has changed the mode or owner, and the kernel may have ignored every reply since.
   bool may_have_old_permissions(InodeId inode) const;
-  // The same, but false if nothing could have voided a reply since.
+  bool must_refresh_permissions(InodeId inode) const;  // the same, unless no refresh is possible
+  // True if a request may have passed a check against old permissions, because a reply was voided.
   bool may_have_ignored_permissions(InodeId inode) const;
 
   // Orders the notifications about a file.
@@ -89,6 +101,7 @@ class KernelFiles {
   Task<Lock> lock(InodeId inode);
   // Does what needs_refresh() calls for; false if that failed. Requires the lock, and waits like update().
   Task<bool> refresh(Inode current);
+  void note_failed_refresh(InodeId inode);
   // Afterwards the kernel has at least this size and no older pages. Requires the lock, and that `size` is
   // the newest that this client knows. Waits for locked pages, so a request that holds any must not call it.
   // Returns true if it has raised the size to a new value.
@@ -108,7 +121,7 @@ class KernelFiles {
   // A `length` of 0 means up to the end.
   Task<void> invalidate_range(InodeId inode, u64 offset, u64 length);
   // Makes Linux ignore the attributes in all pending replies. Not allowed while needs_refresh() or
-  // must_apply().
+  // must_apply(), except to invalidate cached ones.
   void void_replies(InodeId inode);
 
   // The pages of a closed file may outlive its lease, because no program reaches them without an open. That
@@ -118,12 +131,6 @@ class KernelFiles {
   void end_retention(InodeId inode);
 
  private:
-  struct Permissions {
-    u32 uid = 0, gid = 0;
-    u16 mode = 0;
-    bool operator==(const Permissions&) const = default;
-    static Permissions of(const Inode& inode) { return {inode.uid, inode.gid, inode.mode}; }
-  };
   struct File {
     u64 min_size = 0;   // the kernel's size is at least this, whichever replies it applies
     u64 last_size = 0;  // in the last reply or notification, or from a later write
@@ -135,10 +142,14 @@ class KernelFiles {
     u64 settled_raises = 0;  // no write is left that began before these
     u32 direct_writes = 0;
     std::optional<u64> retained_version;
-    std::optional<u64> stale_version;        // of all stale pages, if they have the same
-    std::optional<Permissions> permissions;  // in the last reply, if known
+    std::optional<u64> stale_version;      // of all stale pages, if they have the same
+    std::optional<Ownership> permissions;  // in the last reply, if known
     // When the kernel can be assumed to have them. Never, until a reply that no notification follows closely.
     runtime::Instant permissions_applied{};
+    // The caller of a voided reply may send its next request until then, even after a refresh.
+    runtime::Instant distrust_checks_until{};
+    runtime::Instant uncached_replies_applied{};
+    runtime::Instant requests_void_until{};  // Linux may ignore the reply to one that arrives earlier
     // The kernel has had the size during the current lease. It knows of all later changes, since it made
     // them.
     bool has_size = false;
@@ -146,8 +157,8 @@ class KernelFiles {
     bool may_revert = false;
     bool may_be_larger =
         false;  // than `last_size`, since it may have ignored the reply that lowered the size
-    bool may_have_voided = false;  // a reply with these permissions
-    bool cannot_refresh = false;   // so it is not tried again for these permissions
+    bool has_failed_refresh = false;  // since the permissions are in doubt
+    bool cannot_refresh = false;      // so it is not tried again for these permissions
     bool waits_for_writes = false;
     bool has_pages = false;
     bool is_stale = false;

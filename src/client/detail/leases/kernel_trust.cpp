@@ -145,7 +145,7 @@ void KernelTrust::forget_attributes(InodeId inode) {
   if (kernel_ == nullptr || at == given_.end() || at->second.attributes_until <= common_.env.now()) return;
   Given& given = at->second;
   given.attributes_until = {};
-  if (given.fragment_of == InodeId{}) return kernel_->forget_attributes(inode);
+  if (given.fragment_of == InodeId{}) return files_.void_replies(inode);
   // The kernel knows this fragment as a part of its directory, so it must forget the directory's attributes.
   if (!CFS_MUTANT(fragment_kept_by_kernel)) forget_attributes(given.fragment_of);
 }
