@@ -33,8 +33,8 @@ struct KernelFilesTest : LeasesTest, KernelCaches {
     notices.push_back("pages");
   }
   Task<void> extend(InodeId, u64 size) override {
+    while (is_extension_slow) co_await page_unlocked.wait();
     notices.push_back(fmt::format("size {}", size));
-    co_return;
   }
   Task<Refresh> refresh(Inode current) override {
     ++refreshes;
@@ -51,7 +51,7 @@ struct KernelFilesTest : LeasesTest, KernelCaches {
   }
   Task<void> forget_name(InodeId, std::string) override { co_return; }
   void unlock_page() {
-    is_page_locked = is_refresh_slow = false;
+    is_page_locked = is_refresh_slow = is_extension_slow = false;
     page_unlocked.notify_all();
     cluster.world.run_for(1ms);
   }
@@ -94,7 +94,7 @@ struct KernelFilesTest : LeasesTest, KernelCaches {
   int refreshes = 0, waits_for_writes = 0;
   bool can_wait_for_writes = true;
   bool is_page_locked = false;
-  bool is_refresh_slow = false;
+  bool is_refresh_slow = false, is_extension_slow = false;
   runtime::Condition page_unlocked{a.node.executor()};
   runtime::Scope scope{a.node.executor()};
 };
@@ -117,6 +117,20 @@ TEST_F(KernelFilesTest, a_late_reply_does_not_shorten_an_extension) {
   a.fs->give_size(file, 3, SizeReply::if_newest);
   unlock_page();
   EXPECT_EQ(notices, (Notices{"pages", "size 6", "reply"}));
+}
+
+TEST_F(KernelFilesTest, an_extension_that_a_truncation_has_overtaken_is_undone) {
+  write_remotely(3, "two");
+  refresh_outcome = Refresh::applied;
+  is_extension_slow = true;
+  scope.spawn(
+      [](KernelFilesTest* test) -> Task<void> { (void)co_await test->getattr(AttributesFor::read); }(this));
+  cluster.world.run_for(100ms);
+  ASSERT_TRUE(cluster.run(a, a.fs->set_attributes(file, {.size = 1})));
+  a.fs->give_size(file, 1, SizeReply::unconditional);
+  notices.clear();
+  unlock_page();
+  EXPECT_EQ(notices, (Notices{"size 6", "refresh", "reply"}));
 }
 
 TEST_F(KernelFilesTest, growth_through_the_kernel_needs_no_notification) {

@@ -47,7 +47,9 @@ Task<Inode> State::update_kernel(FilePtr file, bool reply_must_apply) {
   const bool is_leased = is_size_leased(*this, current.id, current.size);
   if (co_await kernel.files().update(current.id, current.size, is_leased) && file->writers != 0)
     kernel.files().note_raise_beside_writers(current.id);
-  co_return current;
+  if (!is_refreshed || !kernel.files().needs_refresh(files.visible(*file))) co_return current;
+  (void)co_await refresh_kernel(*this, files.visible(*file));  // the update may have undone a truncation
+  co_return files.visible(*file);
 }
 
 std::optional<Inode> FileSystem::known_attributes(InodeId inode) {

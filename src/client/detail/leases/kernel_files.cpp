@@ -315,6 +315,9 @@ Task<bool> KernelFiles::update(InodeId inode, u64 size, bool is_leased) {
   CFS_PROBE(client_extends_kernel_size,
             "the client raises the kernel's size of a file that another has grown");
   co_await kernel_->extend(inode, size);
+  // The reply to a truncation cannot wait for the notification, and may have overtaken it.
+  if (File* const extended = find(inode); extended != nullptr && extended->last_size < size)
+    extended->may_be_larger = true;
   co_return !is_repeated;
 }
 
