@@ -3,6 +3,7 @@
 usage: consistency_worker.py SETUP-JSON
 """
 import contextlib
+import errno
 import faulthandler
 import fcntl
 import json
@@ -153,8 +154,15 @@ class KernelWorker(Worker):
         size = os.fstat(fd).st_size
         if size <= offset:
             return b""
-        with mmap.mmap(fd, size, prot=mmap.PROT_READ) as view:
-            return view[offset:offset + length]
+        # The kernel copies, so a page beyond its size makes a short read for the model to judge, not SIGBUS.
+        with mmap.mmap(fd, size, prot=mmap.PROT_READ) as view, open(os.memfd_create("target"), "rb") as target:
+            try:
+                copied = os.write(target.fileno(), memoryview(view)[offset:offset + length])
+            except OSError as error:
+                if error.errno != errno.EFAULT:
+                    raise
+                copied = 0
+            return os.pread(target.fileno(), copied, 0)
 
     def direct(self, fd, length, offset):
         with open(os.open(f"/proc/self/fd/{fd}", os.O_RDONLY | os.O_DIRECT), "rb") as file:
