@@ -79,7 +79,8 @@ class Violation:
 
 
 class FileHistory:
-    def __init__(self, ops):
+    def __init__(self, ops, can_refresh):
+        self.can_refresh = can_refresh
         self.is_log = any(op.kind == "append" for op in ops)
         self.writes = [op for op in ops if op.kind in ("write", "append")]
         self.truncations = [Op("truncate", ops[0].file, -2, -1, how="(creation)")]
@@ -97,10 +98,11 @@ class FileHistory:
         return [op for op in changes if op.begin < read.end and op.end >= latest]
 
     def remote_cuts(self, read):
-        """docs/limits.md: a read after another mount truncated, while the file keeps changing, unless O_DIRECT."""
+        """docs/limits.md: a read during another mount's truncation, or after one without a refresh; not O_DIRECT."""
         if not read.is_on_mount or read.how == "direct" or not any(map(read.overlaps, self.writes + self.truncations)):
             return []
-        return [op for op in self.truncations if op.client not in ("", read.client) and op.begin < read.end]
+        return [op for op in self.truncations if op.client not in ("", read.client) and op.begin < read.end
+                and (op.overlaps(read) or not self.can_refresh)]
 
     def may_miss(self, read, extension):
         """docs/limits.md: a read during an attribute change on the same mount may miss another mount's extension."""
@@ -205,7 +207,7 @@ def wrong_mtimes(ops):
             yield Violation("a directory's mtime misses a change", [earlier, missed[0], later])
 
 
-def violations(history):
+def violations(history, can_refresh=True):
     """Also yields those that the manual lists as exceptions, with `is_exempt`."""
     by_file = collections.defaultdict(list)
     for op in history:
@@ -221,7 +223,7 @@ def violations(history):
         misplaced = list(place_appends(ops))
         yield from misplaced
         if not misplaced:
-            file = FileHistory(ops)
+            file = FileHistory(ops, can_refresh)
             for read in ops:
                 if read.kind == "read" and (found := file.check(read)):
                     yield found

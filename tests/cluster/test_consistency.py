@@ -31,8 +31,8 @@ from test_libraries import environment
 from test_nfs import Gateway, export
 
 SCENARIO = {"area": "client", "limit": 1200,
-            "gate": ["model", "calm", "shrinking", "dirty_mapping", "extended_twice", "seeks", "shared_directory",
-                     "faults"]}
+            "gate": ["model", "calm", "shrinking", "dirty_mapping", "truncated_log", "extended_twice", "seeks",
+                     "shared_directory", "faults"]}
 PROCESSES_PER_MOUNT = 3
 
 
@@ -86,12 +86,13 @@ def model_exceptions():
 
     written = [change("write", there, 0, 0, "o"), change("write", there, 2, 0, "x"), change("write", there, 2, 1, "y")]
     chmod, cut, busy = change("chmod", here, 10), change("truncate", there, 4, 1), change("write", here, 10, 0, "w")
-    regrown = change("write", there, 6, 1, "z")
+    regrown, cutting = change("write", there, 6, 1, "z"), change("truncate", there, 10, 1)
     exempt = {
         "short beside a chmod": [chmod, read("x")],
         "short beside a truncation": [change("truncate", here, 10, 2), read("x")],
         "zeros past the end": [cut, busy, read("x0")],
-        "old bytes past the end": [cut, busy, read("xy")]}
+        "old bytes past the end": [cut, busy, read("xy")],
+        "zeros during a truncation": [cutting, read("x00")]}
     refused = {
         "stale beside a chmod": [chmod, read("oy")],
         "zeros beside a chmod": [chmod, read("0y")],
@@ -111,9 +112,11 @@ def model_exceptions():
         "the library": [cut, busy, read("x0", client="library")],
         "a file at rest": [cut, read("x0")],
         "a local truncation": [change("truncate", here, 4, 1), busy, read("x0")]}
-    wrong = [name for name, history in (exempt | refused).items()
-             if [each.is_exempt for each in violations(written + history)] != [name in exempt]]
-    check(not wrong, f"wrongly exempt or refused: {wrong}")
+    for can_refresh in (False, True):
+        allowed = [name for name in exempt if not (can_refresh and name.endswith("past the end"))]
+        wrong = [name for name, history in (exempt | refused).items()
+                 if [each.is_exempt for each in violations(written + history, can_refresh)] != [name in allowed]]
+        check(not wrong, f"wrongly exempt or refused: {wrong}, {can_refresh=}")
 
 
 def content_or_nothing(*path):
@@ -182,7 +185,7 @@ class Run:
         return self.verdict(expected)
 
     def verdict(self, expected):
-        wrong = list(violations(self.history))
+        wrong = list(violations(self.history, can_refresh=IS_ROOT))
         found = [violation for violation in wrong if not violation.is_exempt]
         counts = collections.Counter(op.kind for op in self.history)
         examples = {(*filter(str.isalpha, each.promise), each.ops[0].how): each for each in reversed(found)}
@@ -268,6 +271,39 @@ def dirty_mapping(mounts):
         check(os.fstat(file.fileno()).st_size == 32768, "the truncation is not seen")
         view.flush()
     check(remote.read_bytes()[:6] == b"stored", "a store to a mapping is lost")
+
+
+APPENDER = """
+import os, sys
+fd = os.open(sys.argv[1], os.O_WRONLY | os.O_APPEND)
+print(flush=True)
+while True:
+    os.write(fd, b"l")
+"""
+
+
+def truncated_log(mounts):
+    """Linux ignores the size in every reply while an append is under way."""
+    remote, local = (Path(mount, "truncated-log") for mount in mounts[:2])
+    with open(local, "w+b", buffering=0) as file:
+        appenders = [prepared(APPENDER, local) for _ in range(3)]
+        try:
+            for n in range(20):
+                os.truncate(remote, 64 << 20)
+                os.fstat(file.fileno())
+                os.truncate(remote, 0)
+                if n % 2:  # `sendfile` sends no request, so it relies on the lock
+                    fcntl.lockf(file, fcntl.LOCK_SH)
+                    with open(os.devnull, "wb") as null:
+                        count = os.sendfile(null.fileno(), file.fileno(), 32 << 20, 100)
+                    fcntl.lockf(file, fcntl.LOCK_UN)
+                else:
+                    count = len(os.pread(file.fileno(), 100, 32 << 20))
+                check(count == 0, f"a read goes beyond the end in round {n}")
+        finally:
+            for appender in appenders:
+                appender.kill()
+                appender.communicate()
 
 
 def extended_twice(mounts):
@@ -599,6 +635,7 @@ def run(context):
     seconds = float(os.environ.get("CONSISTENCY_SECONDS") or context.pick(12, 60, 600))
     steps = {"model": model, "calm": lambda: Run(pg, mounts, "calm", seconds).run(),
              "shrinking": lambda: shrinking(pg, mounts, seconds), "dirty_mapping": lambda: dirty_mapping(mounts),
+             "truncated_log": lambda: truncated_log(mounts),
              "extended_twice": lambda: extended_twice(mounts), "appending": lambda: appending(pg, mounts, seconds),
              "stalled_writer": lambda: stalled_writer(pg, mounts), "seeks": lambda: seeks(mounts),
              "blocked_writer": lambda: blocked_writer(pg, mounts),

@@ -2,6 +2,7 @@
 remote chmod applies at once."""
 import os
 import random
+import resource
 import signal
 import subprocess
 import sys
@@ -59,6 +60,7 @@ def run(context):
     context.steps.run("closed_meanwhile", closed_meanwhile, *mounts, context.pick(100, 300, 1000))
     context.steps.run("killed_reader", killed_reader, *mounts, int(Path(pg.directory, "second.pid").read_text()))
     context.steps.run("without_threads", without_threads, pg)
+    context.steps.run("without_descriptors", without_descriptors, pg)
     return f"{len(context.steps.results)} steps"
 
 
@@ -189,6 +191,26 @@ def without_threads(pg):
                 (parent / "cgroup.procs").write_text(pid)
                 group.rmdir()
             check(read.result(60) == b"oldnew", "a read has missed another mount's append")
+
+
+def without_descriptors(pg):
+    """A refresh needs descriptors. At a limit on them, a read waits for it."""
+    if not IS_ROOT:
+        raise Skip("needs root")
+    mount = pg.mount_again("no-descriptors")
+    pid = int(Path(pg.directory, "no-descriptors.pid").read_text())
+    limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+    with open(f"{mount}/shortened", "w+b", buffering=0) as local, ThreadPoolExecutor() as pool:
+        local.write(b"old content")
+        os.truncate(f"{pg.mount}/shortened", 3)
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (0, limits[1]))
+        try:
+            read = pool.submit(os.pread, local.fileno(), 100, 0)
+            time.sleep(1.5)
+            check(not read.done(), "a read has gone on without a refresh")
+        finally:
+            resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+        check(read.result(60) == b"old", "a read has missed another mount's truncation")
 
 
 def killed_reader(here, there, daemon):

@@ -38,6 +38,9 @@ struct ThreadIdentity {
 // The system call in which a thread sleeps. It is not known while the thread runs.
 enum class SystemCall : u8 { not_yet_known, read, seek, other };
 
+// No file has this attribute. Linux holds the inode's lock while it waits for the reply to its removal.
+inline constexpr char kInodeLockXattr[] = "system.claudefs.lock";
+
 // A thread that makes system calls on the mount, as a program does. It stops when this object is destroyed.
 class MountCaller {
  public:
@@ -86,7 +89,7 @@ struct SessionOptions {
   std::function<std::unique_ptr<MountCaller>(std::vector<std::string> names)> walk_to;
   // Starts what KernelCaches::refresh describes. May be empty, or return null.
   std::function<std::unique_ptr<MountCaller>(u64 node, u32 generation)> refresh;
-  // The same for KernelCaches::wait_for_writes.
+  // The same for KernelCaches::wait_for_writes: the thread removes kInodeLockXattr.
   std::function<std::unique_ptr<MountCaller>(u64 node, u32 generation)> lock_inode;
   // Starts a thread that calls statfs on the mount, and then enters its root. Required with either of those.
   std::function<std::unique_ptr<MountCaller>()> probe;

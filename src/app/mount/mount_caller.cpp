@@ -14,7 +14,9 @@
 #include <array>
 #include <atomic>
 #include <cerrno>
+#include <chrono>
 #include <functional>
+#include <thread>
 
 #include <fmt/format.h>
 
@@ -101,22 +103,28 @@ client::Refresh refresh_attributes(const MountCalls& calls, int file) {
   return client::Refresh::ignored;
 }
 
-// Linux refuses a file's default ACL only after it has locked the inode, and without a request or an event.
 void lock_and_unlock(int file) {
-  constexpr struct {
-    u32 version = 2;
-    u16 tag = 1, permissions = 0;  // ACL_USER_OBJ
-    u32 id = ~u32{0};
-  } kAcl;
   const std::string path = fmt::format("/proc/thread-self/fd/{}", file);  // it is an O_PATH descriptor
-  (void)::setxattr(path.c_str(), "system.posix_acl_default", &kAcl, sizeof(kAcl), 0);
+  (void)::removexattr(path.c_str(), access::fuse::kInodeLockXattr);
 }
 
-void call_mount(MountCalls& calls) {
+// The caller relies on the calls, so `step` is repeated while its last error is a lack of resources.
+bool run_with_resources(const MountCalls& calls, const std::function<bool()>& step) {
+  while (!calls.has_ended) {
+    errno = 0;
+    const bool has_succeeded = step();
+    if (errno != EMFILE && errno != ENFILE && errno != ENOMEM) return has_succeeded;
+    std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  }
+  return false;
+}
+
+bool call_mount(MountCalls& calls) {
   const int root = ::open(calls.mount_point.c_str(), O_PATH | O_DIRECTORY);
-  if (root < 0) return;
+  if (root < 0) return false;
   if (lies_on(root, calls.device)) calls.run(calls, root);
   ::close(root);
+  return true;
 }
 
 void* run_thread(void* argument) {
@@ -125,7 +133,9 @@ void* run_thread(void* argument) {
   MountCalls& calls = **share;
   calls.thread = static_cast<u32>(::gettid());
   // If this thread kept /dev/fuse open, it would wait for ever for the answer of a process that is killed.
-  if (enter_namespace(calls.mount_namespace) && give_up_descriptors()) call_mount(calls);
+  if (run_with_resources(calls, [&] { return enter_namespace(calls.mount_namespace); }) &&
+      run_with_resources(calls, [] { return give_up_descriptors().has_value(); }))
+    run_with_resources(calls, [&] { return call_mount(calls); });
   calls.has_ended = true;
   return nullptr;
 }

@@ -137,11 +137,16 @@ access::fuse::SystemCall parse_system_call(const std::string& text) {
 access::fuse::SystemCall system_call_of(u32 thread) {
   static std::atomic_flag has_warned;
   // In the /proc of another PID namespace, the number may be that of another thread.
-  static const std::string own_status = text_of("/proc/self/status");
-  static const bool has_own_proc = !own_status.empty() && status_numbers(own_status, "NSpid").size() <= 1;
-  if (!has_own_proc) return access::fuse::SystemCall::other;
+  static std::atomic<bool> has_own_proc = false;
+  if (!has_own_proc) {
+    const Result<std::string> status = read_file("/proc/self/status");
+    if (!status && status.error().code == Errc::overloaded) return access::fuse::SystemCall::not_yet_known;
+    if (!status || status_numbers(*status, "NSpid").size() > 1) return access::fuse::SystemCall::other;
+    has_own_proc = true;
+  }
   const Result<std::string> text = read_file(fmt::format("/proc/{}/syscall", thread));
   if (text) return parse_system_call(*text);
+  if (text.error().code == Errc::overloaded) return access::fuse::SystemCall::not_yet_known;
   const bool is_refused =
       text.error().code == Errc::access_denied || text.error().code == Errc::not_permitted;
   if (is_refused && !has_warned.test_and_set())

@@ -1,5 +1,5 @@
 // A read, lock or permission check proceeds only after the kernel's view of the file is current. If a wait
-// for that is cut short, the request is repeated: docs/architecture/kernel.md#interrupted-waits.
+// for that fails, the request is repeated: docs/architecture/kernel.md#interrupted-waits.
 #include <fcntl.h>
 
 #include "access/fuse/detail/session.h"
@@ -19,7 +19,7 @@ Task<Result<Reply>> Session::dispatch_until_coherent(Request request, Pending* p
   const bool is_lock = request.opcode() != FUSE_GETATTR;
   const auto in = is_lock ? fuse_getattr_in{} : request.as<fuse_getattr_in>();
   const bool is_read = (in.getattr_flags & FUSE_GETATTR_FH) != 0;  // else `stat`, or a permission check
-  for (;;) {
+  for (runtime::Backoff delay{std::chrono::microseconds(500), std::chrono::milliseconds(100)};;) {
     Result<Reply> outcome = co_await dispatch(request).result();
     if (!outcome || outcome->error != 0) co_return outcome;
     if (is_read && context_.fs.kernel_may_zero_pages(inode))
@@ -27,7 +27,9 @@ Task<Result<Reply>> Session::dispatch_until_coherent(Request request, Pending* p
     const bool must_repeat = std::exchange(pending->must_repeat, false) &&
                              (is_read || is_lock || context_.fs.kernel_may_have_old_permissions(inode));
     if (!must_repeat || CFS_MUTANT(fuse_read_gives_up_waiting)) co_return outcome;
-    const bool may_repeat = is_reading() && co_await poll_until([this] { return !probe_.is_pending(); });
+    const runtime::Instant due = env_.now() + delay.next();
+    const bool may_repeat =
+        is_reading() && co_await poll_until([&] { return !probe_.is_pending() && env_.now() >= due; });
     if (pending->answered || ended_) co_return outcome;
     if (may_repeat) continue;
     pass_on(*pending);

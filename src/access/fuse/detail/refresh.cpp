@@ -12,7 +12,11 @@ Task<client::Refresh> Session::refresh(client::Inode current) {
   if (!context_.options.refresh || probe_.thread_ids() == ThreadIds::foreign)
     co_return client::Refresh::unavailable;
   if (is_reading() && !refresh_awaits_probe_) {
-    if (const std::optional<client::Refresh> outcome = co_await run_refresh(current)) co_return *outcome;
+    const std::optional<client::Refresh> outcome = co_await run_refresh(current);
+    if (outcome && outcome != client::Refresh::ignored) co_return *outcome;
+    if (outcome && current.type == client::FileType::regular &&
+        refreshes_between_writes_.insert(current.id).second)
+      scope_.spawn(refresh_between_writes(current.id, client::generation_of(current)));
   }
   if (context_.node_of(current.id) != FUSE_ROOT_ID) repeat_reads(current.id);  // the probe asks for the root
   co_return client::Refresh::ignored;
@@ -66,6 +70,24 @@ Task<Reply> Session::answer_refresh(Request request) {
   // permissions.
   if (++run.requests == 2) co_await drop_node_attributes(request.header.nodeid);
   co_return attributes_reply(context_, shown);
+}
+
+// Linux ignores a reply that overlaps a write, so a busy writer defeats every refresh. No request can wait
+// for the inode's lock, since its caller may hold it. They are repeated until this or their own refresh
+// succeeds.
+Task<void> Session::refresh_between_writes(InodeId inode, u32 generation) {
+  (void)co_await wait_for_writes(inode, generation);
+  refreshes_between_writes_.erase(inode);
+}
+
+// No write begins before this reply. Like `lseek`, it may wait for the file's lock and for locked pages.
+Task<Reply> Session::answer_inode_lock(InodeId inode) {
+  if (refreshes_between_writes_.contains(inode)) {
+    const std::optional<client::Inode> current = context_.fs.known_attributes(inode);
+    if (current && context_.fs.kernel_lags(*current))
+      (void)co_await context_.fs.update_kernel(*current, client::AttributesFor::read, {});
+  }
+  co_return Reply::with_error(EOPNOTSUPP);
 }
 
 }  // namespace claudefs::access::fuse::detail

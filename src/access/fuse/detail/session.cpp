@@ -278,6 +278,8 @@ Task<Result<Reply>> Session::dispatch(Request request) {
   const Handler handler = find_handler(request.opcode());
   if (handler == nullptr) co_return Reply::with_error(ENOSYS);
   if (is_from_refresh(request)) co_return co_await answer_refresh(std::move(request));
+  if (request.opcode() == FUSE_REMOVEXATTR && request.names[0] == kInodeLockXattr)
+    co_return co_await answer_inode_lock(request.node());
   if (probe_.recognizes(request)) co_return Reply::with_error(EAGAIN);
   const std::optional<fuse_in_header> program = context_.moved.program_of(request.header.pid);
   if (program) {

@@ -60,7 +60,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
     Buffer packet;             // of a request that a handover may pass on
     bool is_parked = false;    // until the recovery has ended
     InodeId reads{};           // the file, if is_getattr_or_lock()
-    bool must_repeat = false;  // a wait for that file's size or pages was cut short
+    bool must_repeat = false;  // a wait for that file's size or pages was cut short, or in vain
   };
 
   Task<void> read_requests();
@@ -110,6 +110,8 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   Task<std::optional<client::Refresh>> run_refresh(client::Inode current);  // nothing: likewise
   bool is_from_refresh(const Request& request) const;
   Task<Reply> answer_refresh(Request request);
+  Task<void> refresh_between_writes(InodeId inode, u32 generation);
+  Task<Reply> answer_inode_lock(InodeId inode);
 
   Task<bool> kernel_drops_attributes(InodeId inode);  // false: it does not know the inode
   Task<void> drop_attributes(InodeId inode);
@@ -147,6 +149,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   // It grows so that a slow root is reached too, and stays well below the timeout of a recall.
   runtime::Backoff refresh_timeout_{std::chrono::seconds(1), std::chrono::seconds(8)};
   bool refresh_awaits_probe_ = false;
+  std::set<InodeId> refreshes_between_writes_;
   std::set<InodeId> background_waits_;
   MountProbe probe_{context_.options};
   SessionStats stats_;

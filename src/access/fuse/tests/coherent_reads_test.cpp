@@ -11,6 +11,7 @@ constexpr u32 kOwnThread = 99;
 struct Threads {
   int started = 0;
   bool have_ended = false;
+  client::Refresh outcome = client::Refresh::applied;
 };
 
 struct FakeCaller final : MountCaller {
@@ -18,7 +19,7 @@ struct FakeCaller final : MountCaller {
   u32 thread() const override { return kOwnThread; }
   bool has_ended() const override { return threads.have_ended; }
   bool has_reached_mount() const override { return true; }
-  client::Refresh outcome() const override { return client::Refresh::applied; }
+  client::Refresh outcome() const override { return threads.outcome; }
   Threads& threads;
 };
 
@@ -128,6 +129,22 @@ TEST_F(CoherentReadsTest, AReadOfATruncatedFileWaitsForTheRootButAStatDoesNot) {
   ASSERT_TRUE(answered(request, 100ms));
   EXPECT_EQ(wire_.answers[request].as<fuse_attr_out>().attr.size, 1u);
   EXPECT_EQ(refreshes_.started, 2);
+}
+
+TEST_F(CoherentReadsTest, ARefreshThatLinuxIgnoresIsRepeatedWithTheInodeLocked) {
+  refreshes_ = {.have_ended = true, .outcome = client::Refresh::ignored};
+  truncate();
+  const std::vector requests{begin_read(), begin_lock(FUSE_SETLK)};
+  for (const u64 request : requests) EXPECT_FALSE(answered(request, 5s));
+  EXPECT_LT(refreshes_.started, 250);
+  EXPECT_EQ(inode_locks_.started, 1);
+  refreshes_ = {};
+  const u64 lock = post(FUSE_REMOVEXATTR, file_.node, name(kInodeLockXattr));
+  EXPECT_FALSE(answered(lock, 500ms));
+  refreshes_.have_ended = true;
+  EXPECT_TRUE(answered(lock, 100ms));
+  for (const u64 request : requests) EXPECT_TRUE(answered(request, 200ms));
+  inode_locks_.have_ended = true;
 }
 
 TEST_F(CoherentReadsTest, APermissionCheckWaitsUntilTheKernelHasTheNewMode) {
