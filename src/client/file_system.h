@@ -290,8 +290,10 @@ class FileSystem {
   // Call this when you give the kernel the attributes. Returns how long it may trust them, and notes it for a
   // recall.
   runtime::Duration give_attributes(InodeId inode);
-  void give_uncached_attributes(InodeId inode);  // call this too if it may not trust them at all
-  // The same for the answer that the name leads to `inode`; 0: that there is no such name.
+  void give_uncached_attributes(InodeId inode);       // call this too if it may not trust them at all
+  void give_unconditional_attributes(InodeId inode);  // and this if it applies them even over newer ones
+  void kernel_has_locked(InodeId inode);              // for a request: it has then applied all of those
+  // Like give_attributes(), for the answer that the name leads to `inode`; 0: that there is no such name.
   runtime::Duration give_name(InodeId parent, const std::string& name, InodeId inode);
   // Call this before a reply with a file's attributes. If a read could be older than them, it updates the
   // kernel's size and pages, and returns the attributes to reply with, which the kernel must not cache. It
@@ -300,10 +302,13 @@ class FileSystem {
   // The same without a reply, for calls that do not ask for the size: splice, copy_file_range and faults.
   // It may wait for the kernel's writes, so it is only for a lock.
   Task<Result<void>> update_kernel(HandleId handle);
-  // True while a write that has read an older size may zero pages that have content. The kernel must then not
-  // cache the attributes, so that each read can wait for such writes.
-  bool kernel_may_zero_pages(InodeId inode) const;
+  // True while a write that has read an older size may zero pages that have content, or restore that size.
+  // The kernel must then not cache the attributes, so that each read can wait for such writes.
+  bool kernel_has_earlier_writes(InodeId inode) const;
   Task<void> wait_for_earlier_writes(HandleId handle);  // like KernelCaches::wait_for_writes
+  // For a request whose caller holds the inode's lock and does not write. True if the kernel is now current.
+  Task<bool> refresh_between_writes(InodeId inode);
+  bool kernel_needs_refresh(InodeId inode) const;  // of an open file
   // The newest that this client knows of an open file, without a request: for KernelCaches::refresh.
   std::optional<Inode> known_attributes(InodeId inode);
   bool kernel_may_have_old_permissions(InodeId inode) const;  // if so, its permission checks may be wrong

@@ -77,6 +77,7 @@
 {"client_truncate_keeps_dirty", "client: buffered bytes survive a truncation"},
 {"client_trusts_append_offset", "client: the kernel is believed to know where an append has ended"},
 {"client_trusts_beyond_its_end", "client: who is fenced sooner than others trusts its leases as long as they do"},
+{"client_trusts_refresh_beside_append", "client: an append that has read the old size undoes a refresh"},
 {"client_trusts_reply_about_closed_file", "client: no refresh precedes new permissions that Linux may ignore"},
 {"client_trusts_unleased_pages", "client: pages that no lease covers stay in the kernel"},
 {"client_trusts_zeroed_gap", "client: pages stay that Linux zeroed before a write beyond the size that it knew"},

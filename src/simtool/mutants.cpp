@@ -321,6 +321,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_trusts_append_offset", "test_client", "KernelFilesTest.*", true},
     {"older_answer_overtakes", "test_client", "KernelFilesTest.*", true},
     {"client_trusts_unleased_pages", "test_client", "KernelFilesTest.*", true},
+    {"client_trusts_refresh_beside_append", "test_client", "KernelFilesTest.*", true},
     {"client_trusts_reply_about_closed_file", "test_client", "ClosedFileTest.*", true},
     {"client_voids_new_permissions", "test_client", "KernelFilesTest.*", true},
     {"fuse_any_signal_ends_a_call", "test_access_fuse", "FuseSessionTest.ASignalEndsNoCall", true},

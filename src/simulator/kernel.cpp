@@ -190,7 +190,7 @@ Buffer Kernel::from_pages(const File& file, u64 offset, u64 end) {
 runtime::Task<Result<Buffer>> Kernel::read(client::HandleId handle, InodeId inode, u64 offset, u64 length) {
   if (!keeps_) co_return co_await read_file(handle, inode, offset, length).result();
   co_await revalidate(inode, client::AttributesFor::read);
-  if (files_.kernel_may_zero_pages(inode)) co_await files_.wait_for_earlier_writes(handle);
+  if (files_.kernel_has_earlier_writes(inode)) co_await files_.wait_for_earlier_writes(handle);
   File& file = known(inode);
   u64 end = std::min(offset + length, file.attributes.size);
   if (offset >= end) co_return Buffer();

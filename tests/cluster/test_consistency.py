@@ -275,35 +275,49 @@ def dirty_mapping(mounts):
 
 APPENDER = """
 import os, sys
-fd = os.open(sys.argv[1], os.O_WRONLY | os.O_APPEND)
+fd = os.open(sys.argv[1], int(sys.argv[2]) | os.O_APPEND)
 print(flush=True)
 while True:
     os.write(fd, b"l")
 """
 
 
-def truncated_log(mounts):
-    """Linux ignores the size in every reply while an append is under way."""
-    remote, local = (Path(mount, "truncated-log") for mount in mounts[:2])
+def read_after_truncations(remote, local, modes):
     with open(local, "w+b", buffering=0) as file:
-        appenders = [prepared(APPENDER, local) for _ in range(3)]
+        appenders = [prepared(APPENDER, local, mode) for mode in modes]
         try:
-            for n in range(20):
+            for n in range(60):
                 os.truncate(remote, 64 << 20)
                 os.fstat(file.fileno())
                 os.truncate(remote, 0)
-                if n % 2:  # `sendfile` sends no request, so it relies on the lock
+                if n % 3 == 2:  # `sendfile` sends no request, so it relies on the lock
                     fcntl.lockf(file, fcntl.LOCK_SH)
                     with open(os.devnull, "wb") as null:
                         count = os.sendfile(null.fileno(), file.fileno(), 32 << 20, 100)
                     fcntl.lockf(file, fcntl.LOCK_UN)
                 else:
                     count = len(os.pread(file.fileno(), 100, 32 << 20))
-                check(count == 0, f"a read goes beyond the end in round {n}")
+                check(count == 0, f"a read of {local} goes beyond the end in round {n}")
         finally:
             for appender in appenders:
                 appender.kill()
                 appender.communicate()
+
+
+def truncated_log(pg, mounts):
+    """An append makes Linux ignore the size in a reply, or restores the size that it has read earlier."""
+    for n, modes in enumerate(([os.O_WRONLY], [os.O_WRONLY] * 3, [os.O_RDWR] * 2)):
+        read_after_truncations(f"{mounts[0]}/truncated-{n}", f"{mounts[1]}/truncated-{n}", modes)
+    if not IS_ROOT:
+        return
+    mount, writable = pg.mount_again("read-only"), Path(pg.work, "writable")
+    writable.mkdir()
+    must(["mount", "--bind", mount, writable])
+    try:
+        must(["mount", "-o", "remount,bind,ro", mount])
+        read_after_truncations(f"{mounts[0]}/truncated-bound", writable / "truncated-bound", [os.O_WRONLY] * 3)
+    finally:
+        must(["umount", "--lazy", writable])
 
 
 def extended_twice(mounts):
@@ -635,7 +649,7 @@ def run(context):
     seconds = float(os.environ.get("CONSISTENCY_SECONDS") or context.pick(12, 60, 600))
     steps = {"model": model, "calm": lambda: Run(pg, mounts, "calm", seconds).run(),
              "shrinking": lambda: shrinking(pg, mounts, seconds), "dirty_mapping": lambda: dirty_mapping(mounts),
-             "truncated_log": lambda: truncated_log(mounts),
+             "truncated_log": lambda: truncated_log(pg, mounts),
              "extended_twice": lambda: extended_twice(mounts), "appending": lambda: appending(pg, mounts, seconds),
              "stalled_writer": lambda: stalled_writer(pg, mounts), "seeks": lambda: seeks(mounts),
              "blocked_writer": lambda: blocked_writer(pg, mounts),

@@ -11,7 +11,9 @@ from pathlib import Path
 
 from lib import IS_ROOT, Playground, Skip, call, check, claudefs, must, wait_for
 
-SCENARIO = {"area": "client", "limit": 200, "gate": True}
+SCENARIO = {"area": "client", "limit": 400,
+            "gate": ["pid_namespace", "rootless", "capability", "former_owner", "remote_chmod", "squashed_root",
+                     "id_mapped"]}
 USER, PROJECT, SUBORDINATE = 61001, 61500, 300000
 
 
@@ -20,7 +22,8 @@ def run(context):
         raise Skip("needs root, to be other users")
     pg = Playground(context.work, nodes=1).up()
     mounts = [pg.mount, pg.mount_again("with-uids", options="no_idmap")]
-    for step in (pid_namespace, rootless, capability, former_owner, remote_chmod, squashed_root, id_mapped):
+    for step in (pid_namespace, rootless, capability, former_owner, remote_chmod, chmod_beside_utimes, squashed_root,
+                 id_mapped):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, mounts)
     return f"{len(context.steps.results)} steps"
@@ -124,12 +127,8 @@ def former_owner(_, mounts):
         expect(home / "f", 0, 0, 0o644)
 
 
-def remote_chmod(_, mounts):
-    """Linux must not ignore the reply to a user's permission check because others use the file or its directory."""
-    here = directory(mounts[0], "modes", 0, 0, 0o755)
-    there = Path(mounts[1], here.name)
-    (there / "f").touch()
-    os.link(there / "f", there / "link")
+def opens_after_chmods(here, there, changes, uses):
+    """Returns the opens of another user that followed the old mode, while threads repeat `uses`."""
     done = threading.Event()
 
     def repeat(use):
@@ -138,10 +137,9 @@ def remote_chmod(_, mounts):
 
     opens = as_user("while read -r _; do if true 2>/dev/null <f; then echo opened; else echo denied; fi; done")
     wrong = []
-    changes = [(there / "f", 0o644, 0o600)] * 150 + [(there, 0o755, 0o700)] * 50
     with (subprocess.Popen(opens, cwd=here, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as user,
           open(there / "f", "wb", buffering=0) as file, ThreadPoolExecutor() as pool):
-        readers = [pool.submit(repeat, use) for use in ((here / "link").read_bytes, here.stat) * 2]
+        users = [pool.submit(repeat, use) for use in uses]
         try:
             for n, (path, public, private) in enumerate(changes):
                 os.fchmod(file.fileno(), 0o644)
@@ -155,9 +153,30 @@ def remote_chmod(_, mounts):
                         wrong.append(f"{found} with mode {mode:o}")
         finally:
             done.set()
-    for reader in readers:
-        reader.result()
+    for future in users:
+        future.result()
+    return wrong
+
+
+def remote_chmod(_, mounts):
+    """Linux must not ignore the reply to a user's permission check because others use the file or its directory."""
+    here = directory(mounts[0], "modes", 0, 0, 0o755)
+    there = Path(mounts[1], here.name)
+    (there / "f").touch()
+    os.link(there / "f", there / "link")
+    changes = [(there / "f", 0o644, 0o600)] * 150 + [(there, 0o755, 0o700)] * 50
+    wrong = opens_after_chmods(here, there, changes, ((here / "link").read_bytes, here.stat) * 2)
     check(not wrong, f"{len(wrong)} opens followed the old mode: {sorted(set(wrong))}")
+
+
+def chmod_beside_utimes(_, mounts):
+    """Linux applies the old mode in the reply to `utimes` however late. That may deny an open, but not allow one."""
+    here = directory(mounts[0], "times", 0, 0, 0o755)
+    there = Path(mounts[1], here.name)
+    with open(here / "f", "wb") as file:
+        changes = [(there / "f", 0o644, 0o600)] * 300
+        wrong = opens_after_chmods(here, there, changes, [lambda: os.utime(file.fileno())] * 2)
+    check("opened with mode 600" not in wrong, f"{wrong.count('opened with mode 600')} opens followed the old mode")
 
 
 def squashed_root(pg, _):

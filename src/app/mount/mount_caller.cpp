@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <linux/capability.h>
+#include <linux/mount.h>
 #include <linux/openat2.h>
 #include <pthread.h>
 #include <sched.h>
@@ -103,9 +104,24 @@ client::Refresh refresh_attributes(const MountCalls& calls, int file) {
   return client::Refresh::ignored;
 }
 
-void lock_and_unlock(int file) {
+// Returns false if the mount point is read-only, which Linux checks before it takes the lock.
+bool lock_and_unlock(int root, u64 node, u32 generation) {
+  const int file = open_node(root, node, generation);
+  if (file < 0) return true;
   const std::string path = fmt::format("/proc/thread-self/fd/{}", file);  // it is an O_PATH descriptor
-  (void)::removexattr(path.c_str(), access::fuse::kInodeLockXattr);
+  const bool is_read_only = ::removexattr(path.c_str(), access::fuse::kInodeLockXattr) != 0 && errno == EROFS;
+  ::close(file);
+  return !is_read_only;
+}
+
+// Programs may write through a bind mount although the mount point is read-only. The clone is not attached.
+void lock_and_unlock_in_clone(int root, u64 node, u32 generation) {
+  const int clone = static_cast<int>(::syscall(SYS_open_tree, root, "", OPEN_TREE_CLONE | AT_EMPTY_PATH));
+  if (clone < 0) return;
+  mount_attr writable{.attr_clr = MOUNT_ATTR_RDONLY};
+  if (::syscall(SYS_mount_setattr, clone, "", AT_EMPTY_PATH, &writable, sizeof(writable)) == 0)
+    lock_and_unlock(clone, node, generation);
+  ::close(clone);
 }
 
 // The caller relies on the calls, so `step` is repeated while its last error is a lack of resources.
@@ -212,11 +228,8 @@ std::unique_ptr<access::fuse::MountCaller> start_refresh(const access::fuse::Mou
 
 std::unique_ptr<access::fuse::MountCaller> start_inode_lock(const access::fuse::MountOptions& mount,
                                                             std::string device, u64 node, u32 generation) {
-  return std::make_unique<CallerThread>(mount, std::move(device), [=](MountCalls& calls, int root) {
-    const int file = open_node(root, node, generation);
-    if (file < 0) return;
-    lock_and_unlock(file);
-    ::close(file);
+  return std::make_unique<CallerThread>(mount, std::move(device), [=](MountCalls&, int root) {
+    if (!lock_and_unlock(root, node, generation)) lock_and_unlock_in_clone(root, node, generation);
   });
 }
 

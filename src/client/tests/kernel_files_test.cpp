@@ -234,15 +234,15 @@ TEST_F(KernelFilesTest, pages_may_be_zeroed_from_a_raise_until_a_wait_or_a_write
   write_remotely(3, "two");
   notices_of(AttributesFor::status);
   ASSERT_TRUE(write(a, local, 0, "O"));
-  EXPECT_TRUE(a.fs->kernel_may_zero_pages(file));
+  EXPECT_TRUE(a.fs->kernel_has_earlier_writes(file));
   scope.spawn(a.fs->wait_for_earlier_writes(local));
   cluster.world.run_for(1ms);
-  EXPECT_FALSE(a.fs->kernel_may_zero_pages(file));
+  EXPECT_FALSE(a.fs->kernel_has_earlier_writes(file));
   write_remotely(6, "three");
   notices_of(AttributesFor::status);
-  EXPECT_TRUE(a.fs->kernel_may_zero_pages(file));
+  EXPECT_TRUE(a.fs->kernel_has_earlier_writes(file));
   ASSERT_TRUE(write(a, local, 11, "four"));
-  EXPECT_FALSE(a.fs->kernel_may_zero_pages(file));
+  EXPECT_FALSE(a.fs->kernel_has_earlier_writes(file));
 }
 
 TEST_F(KernelFilesTest, an_append_does_not_hide_the_pages_that_a_killed_writer_may_have_zeroed) {
@@ -250,7 +250,7 @@ TEST_F(KernelFilesTest, an_append_does_not_hide_the_pages_that_a_killed_writer_m
   ASSERT_TRUE(write(a, local, 0, "O"));
   notices_of(AttributesFor::status);
   ASSERT_EQ(read(a, local), "Onetwo");
-  ASSERT_TRUE(a.fs->kernel_may_zero_pages(file));
+  ASSERT_TRUE(a.fs->kernel_has_earlier_writes(file));
   ASSERT_TRUE(cluster.run(a, a.fs->write(local, 6, Buffer::copy_of("three"), true)));
   EXPECT_EQ(std::ranges::count(notices_of(AttributesFor::read), "pages"), 1);
 }
@@ -264,7 +264,38 @@ TEST_F(KernelFilesTest, the_last_writer_takes_along_the_pages_that_it_may_have_z
   EXPECT_EQ(notices_of(AttributesFor::read), (Notices{"pages", "reply"}));
   write_remotely(6, "three");
   notices_of(AttributesFor::read);
-  EXPECT_FALSE(a.fs->kernel_may_zero_pages(file)) << "nothing can write";
+  EXPECT_FALSE(a.fs->kernel_has_earlier_writes(file)) << "nothing can write";
+}
+
+// An append that has read the old size restores it, even after the client has answered that append.
+TEST_F(KernelFilesTest, a_size_that_was_lowered_beside_a_writer_is_refreshed_again_with_the_inode_locked) {
+  refresh_outcome = Refresh::applied;
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.size = 1})));
+  notices_of(AttributesFor::read);
+  ASSERT_EQ(refreshes, 1);
+  const HandleId reader = open(a, file, reading());
+  ASSERT_TRUE(cluster.run(a, a.fs->release(local)));
+  EXPECT_TRUE(a.fs->kernel_has_earlier_writes(file));
+  EXPECT_TRUE(a.fs->kernel_needs_refresh(file));
+  EXPECT_TRUE(cluster.run(a, a.fs->refresh_between_writes(file)));
+  EXPECT_EQ(refreshes, 2);
+  ASSERT_TRUE(cluster.run(a, a.fs->update_kernel(reader)));
+  EXPECT_FALSE(a.fs->kernel_has_earlier_writes(file));
+  EXPECT_FALSE(a.fs->kernel_needs_refresh(file));
+
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.size = 0})));
+  notices_of(AttributesFor::read);
+  EXPECT_FALSE(a.fs->kernel_has_earlier_writes(file)) << "nothing can write";
+}
+
+TEST_F(KernelFilesTest, the_next_open_refreshes_a_size_that_a_closed_writer_may_have_restored) {
+  refresh_outcome = Refresh::applied;
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.size = 1})));
+  notices_of(AttributesFor::status);
+  ASSERT_TRUE(cluster.run(a, a.fs->release(local)));
+  EXPECT_FALSE(a.fs->kernel_has_earlier_writes(file));
+  open(a, file, reading());
+  EXPECT_EQ(refreshes, 2);
 }
 
 TEST_F(KernelFilesTest, locks_share_a_wait_for_writes_and_repeat_one_that_failed) {
@@ -481,6 +512,22 @@ TEST_F(ClosedFileTest, new_permissions_are_refreshed_if_a_notification_has_follo
   const Inode changed = cluster.run(a, a.fs->get_attributes(file)).value();
   cluster.run(a, a.fs->update_kernel(changed, AttributesFor::status, {.arrived = arrived}));
   EXPECT_EQ(refreshes, 1);
+}
+
+// The reply to a local `utimes` restores the old mode if its thread runs after the refresh.
+TEST_F(ClosedFileTest, checks_are_distrusted_while_an_unconditional_reply_may_be_pending) {
+  const auto is_distrusted_after = [&](u16 mode) {
+    EXPECT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = mode})));
+    notices_of(AttributesFor::status);
+    return a.fs->kernel_may_have_old_permissions(file);
+  };
+  a.fs->give_unconditional_attributes(file);
+  EXPECT_TRUE(is_distrusted_after(0600));
+  cluster.world.run_for(2s);
+  EXPECT_FALSE(is_distrusted_after(0640));
+  a.fs->give_unconditional_attributes(file);
+  a.fs->kernel_has_locked(file);
+  EXPECT_FALSE(is_distrusted_after(0600));
 }
 
 TEST_F(ClosedFileTest, an_overtaken_open_does_not_bring_back_the_old_permissions) {

@@ -25,6 +25,7 @@ Task<Result<void>> FileSystem::release(HandleId handle) {
   Result<void> failure = state.files.take_failure(handle);
   state.files.remove_handle(handle);
   if (is_writer && file->writers == 0) state.kernel.files().last_writer_closed(file->id());
+  if (file->handles == 0) state.kernel.files().last_closed(file->id());
   state.purge_guard.end_close(file->id());
   co_return failure;
 }

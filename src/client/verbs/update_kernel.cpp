@@ -20,9 +20,13 @@ bool is_size_leased(const State& state, InodeId inode, u64 size) {
 }
 
 // During a replay, the size lacks the buffered bytes.
-Task<bool> refresh_kernel(State& state, Inode current) {
+Task<bool> refresh_kernel(State& state, Inode current, bool is_inode_locked = false) {
   KernelFiles& kernel = state.kernel.files();
-  if (!state.session.is_replaying()) co_return co_await kernel.refresh(std::move(current));
+  const auto may_write = [&state, inode = current.id, is_inode_locked] {
+    const FilePtr file = state.files.find(inode);
+    return !is_inode_locked && file != nullptr && file->writers != 0;
+  };
+  if (!state.session.is_replaying()) co_return co_await kernel.refresh(std::move(current), may_write);
   if (!kernel.needs_refresh(current)) co_return true;
   kernel.note_failed_refresh(current.id);
   co_return false;
@@ -52,6 +56,25 @@ Task<Inode> State::update_kernel(FilePtr file, bool reply_must_apply) {
   co_return files.visible(*file);
 }
 
+bool FileSystem::kernel_needs_refresh(InodeId inode) const {
+  const FilePtr file = with_readers(*state_, inode);
+  const KernelFiles& kernel = state_->kernel.files();
+  return file != nullptr &&
+         (kernel.may_grow_back(inode) || kernel.needs_refresh(state_->files.visible(*file)));
+}
+
+Task<bool> FileSystem::refresh_between_writes(InodeId inode) {
+  KernelFiles& kernel = state_->kernel.files();
+  const KernelFiles::Lock lock = co_await kernel.lock(inode);
+  const FilePtr file = with_readers(*state_, inode);
+  if (file == nullptr) co_return false;
+  kernel.doubt_lower_size(inode);
+  if (!co_await refresh_kernel(*state_, state_->files.visible(*file), true)) co_return false;
+  const u64 size = state_->files.visible(*file).size;
+  (void)co_await kernel.update(inode, size, is_size_leased(*state_, inode, size));
+  co_return true;
+}
+
 std::optional<Inode> FileSystem::known_attributes(InodeId inode) {
   const FilePtr file = state_->files.find(inode);
   if (file == nullptr || state_->session.is_replaying()) return std::nullopt;
@@ -70,6 +93,12 @@ bool FileSystem::kernel_may_have_old_permissions(InodeId inode) const {
 void FileSystem::give_uncached_attributes(InodeId inode) {
   if (!is_in_snapshot(inode)) state_->kernel.files().note_uncached_reply(inode);
 }
+
+void FileSystem::give_unconditional_attributes(InodeId inode) {
+  state_->kernel.files().note_unconditional_reply(inode);
+}
+
+void FileSystem::kernel_has_locked(InodeId inode) { state_->kernel.files().note_inode_locked(inode); }
 
 void FileSystem::kernel_has_processed(InodeId inode, const Ownership& permissions) {
   state_->kernel.files().note_processed(inode, permissions);
@@ -105,14 +134,14 @@ Task<Result<void>> FileSystem::update_kernel(HandleId handle) {
   if (!found->flags.read) co_return Result<void>();
   co_await state_->reader.ensure_current(file);
   if (kernel_lags(state_->files.visible(*file))) (void)co_await state_->update_kernel(file);
-  if (!kernel_may_zero_pages(file->id())) co_return Result<void>();
+  if (!kernel_has_earlier_writes(file->id())) co_return Result<void>();
   co_await wait_for_earlier_writes(handle);
   if (kernel_lags(state_->files.visible(*file))) (void)co_await state_->update_kernel(file);
   co_return Result<void>();
 }
 
-bool FileSystem::kernel_may_zero_pages(InodeId inode) const {
-  return state_->kernel.files().may_zero_pages(inode);
+bool FileSystem::kernel_has_earlier_writes(InodeId inode) const {
+  return state_->kernel.files().has_earlier_writes(inode);
 }
 
 Task<void> FileSystem::wait_for_earlier_writes(HandleId handle) {

@@ -50,7 +50,7 @@ runtime::Duration give_name(const Context& context, InodeId parent, const std::s
 
 runtime::Duration attributes_timeout(const Context& context, const Shown& shown) {
   const client::Inode& inode = shown.inode;
-  if (!shown.may_cache || context.fs.kernel_lags(inode) || context.fs.kernel_may_zero_pages(inode.id) ||
+  if (!shown.may_cache || context.fs.kernel_lags(inode) || context.fs.kernel_has_earlier_writes(inode.id) ||
       context.moved.must_be_asked_for(inode) || context.renamed.guards(inode.id))
     return runtime::Duration(0);
   // A recall of cached attributes would void the replies that carry new permissions.
@@ -201,6 +201,8 @@ void record_reply(Context& context, const Request& request, const Reply& reply) 
   for (const auto& [inode, flags, ownership, size] : reply.attributes) {
     context.lookups.note_flags(inode, flags, now + context.options.attributes_valid);
     context.owners.set(inode, ownership, thread);
+    if (request.opcode() == FUSE_SETATTR || request.opcode() == FUSE_LINK)
+      context.fs.give_unconditional_attributes(inode);
   }
   if (request.opcode() == FUSE_SETATTR) context.owners.settle(request.node());
   for (const Reply::Name& name : reply.names) {

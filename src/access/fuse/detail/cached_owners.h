@@ -31,6 +31,10 @@ class CachedOwners {
   void note_local_change(const client::Inode& inode) {
     if (const auto at = rows_.find(inode.id); at != rows_.end()) at->second.expected = Ownership::of(inode);
   }
+  bool is_unexpected(const client::Inode& inode) const {
+    const auto at = rows_.find(inode.id);
+    return at != rows_.end() && at->second.expected != Ownership::of(inode);
+  }
   // True until the kernel can be assumed to have applied a reply with this inode's new permissions.
   bool is_changing(const client::Inode& inode) const {
     const auto at = rows_.find(inode.id);

@@ -22,15 +22,16 @@ Task<Result<Reply>> Session::dispatch_until_coherent(Request request, Pending* p
   for (runtime::Backoff delay{std::chrono::microseconds(500), std::chrono::milliseconds(100)};;) {
     Result<Reply> outcome = co_await dispatch(request).result();
     if (!outcome || outcome->error != 0) co_return outcome;
-    if (is_read && context_.fs.kernel_may_zero_pages(inode))
+    pending->has_reply = true;
+    if (is_read && context_.fs.kernel_has_earlier_writes(inode))
       co_await delay_read(client::HandleId{in.fh}, pending);
     const bool must_repeat = std::exchange(pending->must_repeat, false) &&
                              (is_read || is_lock || context_.fs.kernel_may_have_old_permissions(inode));
     if (!must_repeat || CFS_MUTANT(fuse_read_gives_up_waiting)) co_return outcome;
     const runtime::Instant due = env_.now() + delay.next();
-    const bool may_repeat =
-        is_reading() && co_await poll_until([&] { return !probe_.is_pending() && env_.now() >= due; });
-    if (pending->answered || ended_) co_return outcome;
+    const auto is_due = [&] { return pending->is_refreshed || (!probe_.is_pending() && env_.now() >= due); };
+    const bool may_repeat = is_reading() && co_await poll_until(is_due);
+    if (pending->answered || ended_ || (may_repeat && pending->is_refreshed)) co_return outcome;
     if (may_repeat) continue;
     pass_on(*pending);
     co_return outcome;

@@ -82,10 +82,17 @@ Task<void> Session::refresh_between_writes(InodeId inode, u32 generation) {
 
 // No write begins before this reply. Like `lseek`, it may wait for the file's lock and for locked pages.
 Task<Reply> Session::answer_inode_lock(InodeId inode) {
-  if (refreshes_between_writes_.contains(inode)) {
-    const std::optional<client::Inode> current = context_.fs.known_attributes(inode);
-    if (current && context_.fs.kernel_lags(*current))
-      (void)co_await context_.fs.update_kernel(*current, client::AttributesFor::read, {});
+  if (!context_.fs.kernel_needs_refresh(inode)) co_return Reply::with_error(EOPNOTSUPP);
+  std::vector<u64> waiting;
+  for (const auto& [unique, pending] : pending_)
+    if (pending->reads == inode && pending->has_reply) waiting.push_back(unique);
+  if (co_await context_.fs.refresh_between_writes(inode)) {
+    // A repeat could meet a newer change each time, and starve.
+    for (const u64 unique : waiting)
+      if (const auto found = pending_.find(unique); found != pending_.end())
+        found->second->is_refreshed = true;
+  } else {
+    repeat_reads(inode);
   }
   co_return Reply::with_error(EOPNOTSUPP);
 }

@@ -57,10 +57,12 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
     u32 thread = 0;  // the thread that asks
     bool may_be_given_up = true;
     bool answered = false;
-    Buffer packet;             // of a request that a handover may pass on
-    bool is_parked = false;    // until the recovery has ended
-    InodeId reads{};           // the file, if is_getattr_or_lock()
-    bool must_repeat = false;  // a wait for that file's size or pages was cut short, or in vain
+    Buffer packet;              // of a request that a handover may pass on
+    bool is_parked = false;     // until the recovery has ended
+    InodeId reads{};            // the file, if is_getattr_or_lock()
+    bool must_repeat = false;   // a wait for that file's size or pages was cut short, or in vain
+    bool has_reply = false;     // which it may be holding back
+    bool is_refreshed = false;  // since then, with the inode locked
   };
 
   Task<void> read_requests();

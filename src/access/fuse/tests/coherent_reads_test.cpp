@@ -54,6 +54,7 @@ class CoherentReadsTest : public FuseSessionTest {
     const fuse_lk_in in{.fh = file_.handle, .owner = 1, .lk = {.end = 9, .type = F_RDLCK}};
     return post(opcode, file_.node, bytes_of(in));
   }
+  u64 begin_inode_lock() { return post(FUSE_REMOVEXATTR, file_.node, name(kInodeLockXattr)); }
   void finish_probe(u32 seen_as) {
     world_.run_for(10ms);
     ASSERT_EQ(probes_.started, 1);
@@ -124,6 +125,7 @@ TEST_F(CoherentReadsTest, AReadOfATruncatedFileWaitsForTheRootButAStatDoesNot) {
   EXPECT_TRUE(answered(post(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{})), 100ms));
   EXPECT_EQ(refreshes_.started, 1);
   finish_probe(kOwnThread);
+  inode_locks_.have_ended = true;
   EXPECT_FALSE(answered(request, 1500ms));
   refreshes_.have_ended = true;
   ASSERT_TRUE(answered(request, 100ms));
@@ -132,19 +134,48 @@ TEST_F(CoherentReadsTest, AReadOfATruncatedFileWaitsForTheRootButAStatDoesNot) {
 }
 
 TEST_F(CoherentReadsTest, ARefreshThatLinuxIgnoresIsRepeatedWithTheInodeLocked) {
+  system_call_ = SystemCall::other;
   refreshes_ = {.have_ended = true, .outcome = client::Refresh::ignored};
   truncate();
   const std::vector requests{begin_read(), begin_lock(FUSE_SETLK)};
+  finish_probe(kOwnThread);
   for (const u64 request : requests) EXPECT_FALSE(answered(request, 5s));
   EXPECT_LT(refreshes_.started, 250);
-  EXPECT_EQ(inode_locks_.started, 1);
+  EXPECT_LE(inode_locks_.started, 2);
   refreshes_ = {};
-  const u64 lock = post(FUSE_REMOVEXATTR, file_.node, name(kInodeLockXattr));
+  const u64 lock = begin_inode_lock();
   EXPECT_FALSE(answered(lock, 500ms));
   refreshes_.have_ended = true;
   EXPECT_TRUE(answered(lock, 100ms));
-  for (const u64 request : requests) EXPECT_TRUE(answered(request, 200ms));
   inode_locks_.have_ended = true;
+  for (const u64 request : requests) EXPECT_TRUE(answered(request, 200ms));
+}
+
+TEST_F(CoherentReadsTest, AReadWaitsForAnAppendThatMayRestoreTheOldSize) {
+  refreshes_.have_ended = true;
+  truncate();
+  const u64 request = begin_read();
+  finish_probe(kOwnThread);
+  EXPECT_FALSE(answered(request, 5s));
+  refreshes_.started = 0;
+  EXPECT_TRUE(answered(begin_inode_lock(), 100ms));
+  EXPECT_EQ(refreshes_.started, 1);
+  inode_locks_.have_ended = true;
+  EXPECT_TRUE(answered(request, 100ms));
+}
+
+TEST_F(CoherentReadsTest, LaterTruncationsDoNotStarveARead) {
+  refreshes_ = {.have_ended = true, .outcome = client::Refresh::ignored};
+  truncate();
+  const u64 request = begin_read();
+  finish_probe(kOwnThread);
+  EXPECT_FALSE(answered(request, 1s));
+  refreshes_.outcome = client::Refresh::applied;
+  ASSERT_TRUE(answered(begin_inode_lock(), 100ms));
+  refreshes_.outcome = client::Refresh::ignored;
+  resize_remotely(0);
+  inode_locks_.have_ended = true;
+  EXPECT_TRUE(answered(request, 1s));
 }
 
 TEST_F(CoherentReadsTest, APermissionCheckWaitsUntilTheKernelHasTheNewMode) {
@@ -233,6 +264,11 @@ TEST_F(CoherentReadsTest, AHandoverPassesOnALockThatWaitsForWrites) {
 }
 
 TEST_F(CoherentReadsTest, AHandoverPassesOnAReadThatWaitsForARefresh) {
+  inode_locks_.have_ended = true;
+  extend();
+  const u64 first = begin_read();
+  finish_probe(kOwnThread);
+  ASSERT_TRUE(answered(first, 100ms));
   truncate();
   expect_passed_on(begin_read(), refreshes_);
 }

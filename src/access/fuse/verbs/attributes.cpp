@@ -80,12 +80,16 @@ Task<Result<Reply>> setattr(Context& context, Request request) {
   change.caller = caller_of(context, request);
   change.call = request.call();
   const bool truncates = change.size.has_value();
+  const bool sets_permissions = change.mode || change.uid || change.gid || change.clear_set_id;
+  context.fs.kernel_has_locked(request.node());
   client::Inode inode = co_await context.fs.set_attributes(request.node(), std::move(change));
   // Linux writes no dirty page back during a truncation, so an invalidation would wait for this reply.
   if (truncates) co_return attributes_reply(context, std::move(inode));
-  context.owners.note_local_change(inode);
-  co_return attributes_reply(
-      context, co_await update_kernel(context, std::move(inode), client::AttributesFor::change));
+  // Other permissions than the expected ones are another mount's change, which concurrent checks must obey.
+  const bool is_local = sets_permissions || !context.owners.is_unexpected(inode);
+  if (is_local) context.owners.note_local_change(inode);
+  const auto purpose = is_local ? client::AttributesFor::change : client::AttributesFor::status;
+  co_return attributes_reply(context, co_await update_kernel(context, std::move(inode), purpose));
 }
 
 // The kernel itself checks permissions (default_permissions). ENOSYS makes it stop asking.

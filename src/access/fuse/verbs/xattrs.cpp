@@ -48,6 +48,7 @@ Task<Result<Reply>> setxattr(Context& context, Request request) {
   if ((in.flags & XATTR_REPLACE) != 0) mode = meta::XattrMode::replace;
   Buffer value = Buffer::copy_of(request.data.span().first(in.size));
   client::Caller caller = caller_of(context, request);
+  context.fs.kernel_has_locked(request.node());  // an ACL changes the mode
   co_await context.fs.set_xattr(request.node(), std::move(request.names[0]), std::move(value), mode,
                                 std::move(caller), {}, request.call());
   context.lookups.forget_flags(request.node());

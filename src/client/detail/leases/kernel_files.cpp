@@ -73,6 +73,7 @@ void KernelFiles::note_write(InodeId inode, u64 end) {
   file->last_size = std::max(file->last_size, end);
   file->writers_size = std::max(file->writers_size, end);
   file->may_revert = false;
+  file->unconditional_reply_applied = {};
 }
 
 void KernelFiles::note_gap(InodeId inode, u64 offset, u64 size) {
@@ -180,6 +181,14 @@ void KernelFiles::note_uncached_reply(InodeId inode) {
   if (kernel_ != nullptr) files_[inode].uncached_replies_applied = common_.env.now() + kReplyAppliedAfter;
 }
 
+void KernelFiles::note_unconditional_reply(InodeId inode) {
+  if (kernel_ != nullptr) files_[inode].unconditional_reply_applied = common_.env.now() + kReplyAppliedAfter;
+}
+
+void KernelFiles::note_inode_locked(InodeId inode) {
+  if (File* const file = find(inode)) file->unconditional_reply_applied = {};
+}
+
 void KernelFiles::note_voided_requests(InodeId inode) {
   if (File* const file = find(inode))
     file->requests_void_until =
@@ -217,6 +226,8 @@ void KernelFiles::doubt_permissions(File& file) {
   file.permissions_applied = runtime::Instant::never();
   file.cannot_refresh = false;
   file.requests_void_until = std::max(file.requests_void_until, file.uncached_replies_applied);
+  if (common_.env.now() < file.unconditional_reply_applied)
+    file.distrust_checks_until = common_.env.now() + kReplyAppliedAfter;
 }
 
 bool KernelFiles::note_permissions(File& file, const Inode& current, bool is_local_change) {
@@ -273,11 +284,15 @@ KernelFiles::Lock::~Lock() {
   files_->idle_.notify_all();
 }
 
-Task<bool> KernelFiles::refresh(Inode current) {
+Task<bool> KernelFiles::refresh(Inode current, std::function<bool()> may_write) {
   CFS_CHECK(locked_.contains(current.id));
   if (!needs_refresh(current)) co_return true;
   const Refresh outcome = co_await kernel_->refresh(current);
   if (File* const file = find(current.id)) {
+    const bool has_lowered = outcome == Refresh::applied && exceeds_size(*file, current.size);
+    if ((has_lowered || outcome == Refresh::ignored) && may_write() &&
+        !CFS_MUTANT(client_trusts_refresh_beside_append))
+      file->last_shrink = ++file->resizes;
     file->may_be_larger = outcome == Refresh::ignored;
     file->cannot_refresh = outcome == Refresh::unavailable;
     if (outcome != Refresh::applied) note_failed_refresh(current.id);
@@ -322,28 +337,47 @@ Task<bool> KernelFiles::update(InodeId inode, u64 size, bool is_leased) {
 }
 
 void KernelFiles::note_raise_beside_writers(InodeId inode) {
-  if (File* const file = find(inode)) ++file->raises;
+  if (File* const file = find(inode)) ++file->resizes;
 }
 
-bool KernelFiles::may_zero_pages(InodeId inode) const {
+bool KernelFiles::has_earlier_writes(InodeId inode) const {
   const File* const file = find(inode);
-  return kernel_ != nullptr && file != nullptr && file->settled_raises < file->raises &&
-         file->writers_size < file->raised_to;
+  return kernel_ != nullptr && file != nullptr && file->settled_resizes < file->resizes &&
+         (file->writers_size < file->raised_to || may_grow_back(inode));
+}
+
+bool KernelFiles::may_grow_back(InodeId inode) const {
+  const File* const file = find(inode);
+  return file != nullptr && file->settled_resizes < file->last_shrink;
+}
+
+void KernelFiles::doubt_lower_size(InodeId inode) {
+  if (may_grow_back(inode)) find(inode)->may_be_larger = true;
 }
 
 void KernelFiles::last_writer_closed(InodeId inode) {
   note_voided_requests(inode);  // by its writes
-  if (may_zero_pages(inode)) mark_stale(inode);
-  if (File* const file = find(inode)) file->settled_raises = file->raises;
+  if (has_earlier_writes(inode)) mark_stale(inode);
+  File* const file = find(inode);
+  if (file == nullptr) return;
+  // A refresh that is under way will no longer see this writer.
+  if (file->may_be_larger && locked_.contains(inode)) file->last_shrink = ++file->resizes;
+  if (!may_grow_back(inode)) file->settled_resizes = file->resizes;
+}
+
+// The next open refreshes instead.
+void KernelFiles::last_closed(InodeId inode) {
+  doubt_lower_size(inode);
+  if (File* const file = find(inode)) file->settled_resizes = file->resizes;
 }
 
 Task<void> KernelFiles::wait_for_earlier_writes(Inode current) {
   File* file = find(current.id);
-  const u64 needed = file != nullptr ? file->raises : 0;
-  for (; file != nullptr && file->waits_for_writes && file->settled_raises < needed; file = find(current.id))
+  const u64 needed = file != nullptr ? file->resizes : 0;
+  for (; file != nullptr && file->waits_for_writes && file->settled_resizes < needed; file = find(current.id))
     co_await idle_.wait();
-  if (!may_zero_pages(current.id) || file->settled_raises >= needed) co_return;
-  const u64 raises = file->raises, zeroed_from = file->writers_size;
+  if (!has_earlier_writes(current.id) || file->settled_resizes >= needed) co_return;
+  const u64 resizes = file->resizes, zeroed_from = file->writers_size;
   file->waits_for_writes = true;
   const bool has_waited = co_await kernel_->wait_for_writes(current.id, generation_of(current));
   // note_gap() misses a writer that was killed, or had a bad buffer: it sends no request.
@@ -351,7 +385,7 @@ Task<void> KernelFiles::wait_for_earlier_writes(Inode current) {
   if (File* const after = find(current.id)) {
     note_notification(*after);
     after->waits_for_writes = false;
-    if (has_waited) after->settled_raises = std::max(after->settled_raises, raises);
+    if (has_waited) after->settled_resizes = std::max(after->settled_resizes, resizes);
   }
   idle_.notify_all();
 }

@@ -5,6 +5,7 @@
 // relied on: the client updates both itself before it replies. docs/architecture/kernel.md#size-and-pages
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <set>
 #include <vector>
@@ -72,6 +73,9 @@ class KernelFiles {
                                        const AttributeRequest& request);
   // No recall voids such a reply. Linux may apply it after a change, and then ignores the pending replies.
   void note_uncached_reply(InodeId inode);
+  // Linux applies such a reply even after a refresh. A later request that holds the inode's lock settles it.
+  void note_unconditional_reply(InodeId inode);
+  void note_inode_locked(InodeId inode);
   void note_voided_requests(InodeId inode);  // Linux ignores the replies to all that it has made so far
   // Linux has applied or ignored a reply with these permissions. If nothing has voided it, the doubt ends.
   void note_processed(InodeId inode, const Ownership& permissions);
@@ -100,7 +104,8 @@ class KernelFiles {
   };
   Task<Lock> lock(InodeId inode);
   // Does what needs_refresh() calls for; false if that failed. Requires the lock, and waits like update().
-  Task<bool> refresh(Inode current);
+  // `may_write` is asked afterwards whether a write can be under way.
+  Task<bool> refresh(Inode current, std::function<bool()> may_write);
   void note_failed_refresh(InodeId inode);
   // Afterwards the kernel has at least this size and no older pages. Requires the lock, and that `size` is
   // the newest that this client knows. Waits for locked pages, so a request that holds any must not call it.
@@ -110,10 +115,15 @@ class KernelFiles {
   // The size was raised while the file is open for writing. A write that has read the old size may zero the
   // pages from there on at any time before its request, or without one if its caller is killed.
   void note_raise_beside_writers(InodeId inode);
-  bool may_zero_pages(InodeId inode) const;
+  // True until those writes have ended. Likewise after a refresh has lowered the size: an append that has
+  // read the old size restores it, so the refresh must be repeated with the inode locked.
+  bool has_earlier_writes(InodeId inode) const;
+  bool may_grow_back(InodeId inode) const;  // the second case
+  void doubt_lower_size(InodeId inode);     // if so, makes needs_refresh() true
   // Waits for those writes, and drops the pages. A request whose caller holds the inode's lock must not wait.
   Task<void> wait_for_earlier_writes(Inode current);
   void last_writer_closed(InodeId inode);
+  void last_closed(InodeId inode);
 
   bool may_have_pages(InodeId inode) const;
   std::vector<InodeId> with_pages() const;
@@ -137,9 +147,10 @@ class KernelFiles {
     // The next writer sees at least this size. It may have read it long before its request arrives, so only
     // earlier writes raise it, which held the inode's lock.
     u64 writers_size = 0;
-    u64 raised_to = 0;       // by the last notification
-    u64 raises = 0;          // beside writers
-    u64 settled_raises = 0;  // no write is left that began before these
+    u64 raised_to = 0;        // by the last notification
+    u64 resizes = 0;          // beside writers
+    u64 last_shrink = 0;      // its number among these
+    u64 settled_resizes = 0;  // no write is left that began before these
     u32 direct_writes = 0;
     std::optional<u64> retained_version;
     std::optional<u64> stale_version;      // of all stale pages, if they have the same
@@ -149,6 +160,7 @@ class KernelFiles {
     // The caller of a voided reply may send its next request until then, even after a refresh.
     runtime::Instant distrust_checks_until{};
     runtime::Instant uncached_replies_applied{};
+    runtime::Instant unconditional_reply_applied{};
     runtime::Instant requests_void_until{};  // Linux may ignore the reply to one that arrives earlier
     // The kernel has had the size during the current lease. It knows of all later changes, since it made
     // them.

@@ -7,6 +7,7 @@
 
 #include "access/fuse/detail/newer.h"
 #include "access/fuse/detail/request.h"
+#include "access/fuse/session.h"
 
 namespace claudefs::access::fuse::detail::failover {
 
@@ -91,8 +92,9 @@ inline Changes changes_of(const Request& request) {
       return (request.as<fuse_open_in>().flags & O_TRUNC) != 0 ? Changes::attributes : Changes::nothing;
     case FUSE_SETATTR:
     case FUSE_SETXATTR:
-    case FUSE_REMOVEXATTR:
       return Changes::attributes;
+    case FUSE_REMOVEXATTR:
+      return request.names[0] == kInodeLockXattr ? Changes::nothing : Changes::attributes;
     case FUSE_CREATE:
     case FUSE_MKNOD:
     case FUSE_MKDIR:
