@@ -206,7 +206,7 @@ runtime::Task<Result<Buffer>> Kernel::read(client::HandleId handle, InodeId inod
   const u64 asked_end = (end + kPage - 1) / kPage * kPage;
   const Buffer got = co_await read_file(handle, inode, begin, asked_end - begin);
   Buffer whole = Buffer::zeros(asked_end - begin);
-  std::memcpy(whole.data(), got.data(), got.size());
+  if (!got.empty()) std::memcpy(whole.data(), got.data(), got.size());
   // A short read lowers the size, unless Linux ignores that too. It would then return zeros up to its size,
   // which docs/limits.md lists as an exception, so the oracles do not see them.
   const u64 got_end = begin + got.size();

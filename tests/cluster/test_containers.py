@@ -204,5 +204,10 @@ def id_mapped(pg, _):
     must(as_user("echo x > a; chmod 600 a; mv a f; cat f; mkdir d; rmdir d", member, uid=SUBORDINATE + 9), cwd=view)
     expect(volume / "f", 9, 9, 0o600)
     expect(view / "f", SUBORDINATE + 9, SUBORDINATE + 9, 0o600)
+    # The mount must not take a mode that these change in passing for another mount's chmod.
+    for script in (f"exec 3>log; setfacl -m u:{SUBORDINATE + 3}:r log; touch -c -d 2020-01-01 log; cat log",
+                   "echo x > program; chmod u+s program; echo y > program; cat program"):
+        must(as_user("umask 77; " + script, member, uid=SUBORDINATE + 9), cwd=view)
+    expect(view / "log", SUBORDINATE + 9, SUBORDINATE + 9, 0o640)
     for script in ("cat of-root", "rm -f of-root"):
         denied(as_user(script, member, uid=SUBORDINATE + 9), view)

@@ -288,6 +288,27 @@ TEST_F(KernelFilesTest, a_size_that_was_lowered_beside_a_writer_is_refreshed_aga
   EXPECT_FALSE(a.fs->kernel_has_earlier_writes(file)) << "nothing can write";
 }
 
+TEST_F(KernelFilesTest, the_reply_to_a_local_change_may_restore_the_size_too) {
+  refresh_outcome = Refresh::applied;
+  open(a, file, reading());
+  ASSERT_TRUE(cluster.run(a, a.fs->release(local)));
+  a.fs->give_size(file, 3, SizeReply::unconditional);
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.size = 1})));
+  notices_of(AttributesFor::read);
+  EXPECT_TRUE(a.fs->kernel_needs_refresh(file));
+}
+
+// As in a mount, the new client gets its kernel only after it has started.
+TEST_F(KernelFilesTest, a_successor_trusts_neither_the_pages_nor_the_size_of_a_writer) {
+  SharedCluster::Client& next = cluster.add_client("next", {}, cluster.run(a, a.fs->hand_over()).value());
+  notices.clear();
+  next.fs->set_kernel(this);
+  cluster.world.run_for(100ms);
+  EXPECT_NE(std::ranges::count(notices, "pages"), 0);
+  EXPECT_TRUE(next.fs->kernel_needs_refresh(file));
+  next.fs->set_kernel(nullptr);
+}
+
 TEST_F(KernelFilesTest, the_next_open_refreshes_a_size_that_a_closed_writer_may_have_restored) {
   refresh_outcome = Refresh::applied;
   ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.size = 1})));
@@ -526,6 +547,7 @@ TEST_F(ClosedFileTest, checks_are_distrusted_while_an_unconditional_reply_may_be
   cluster.world.run_for(2s);
   EXPECT_FALSE(is_distrusted_after(0640));
   a.fs->give_unconditional_attributes(file);
+  EXPECT_FALSE(is_distrusted_after(04640));
   a.fs->kernel_has_locked(file);
   EXPECT_FALSE(is_distrusted_after(0600));
 }

@@ -66,7 +66,14 @@ void FileSystem::forget(InodeId inode) {
   state_->leases.forget(inode);
 }
 
-void FileSystem::set_kernel(KernelCaches* kernel) { state_->kernel.set_kernel(kernel); }
+void FileSystem::set_kernel(KernelCaches* kernel) {
+  state_->kernel.set_kernel(kernel);
+  if (kernel == nullptr) return;
+  // A handover or recovery starts before this, when the kernel's pages and sizes cannot be tracked yet.
+  for (const auto& [inode, file] : state_->files.all())
+    if (file->writers != 0) state_->kernel.files().inherit_writer(inode);
+  state_->kernel.inherit(state_->kernel.known());
+}
 void FileSystem::share_directories() { state_->shared.enable(); }
 
 runtime::Duration FileSystem::give_attributes(InodeId inode) {

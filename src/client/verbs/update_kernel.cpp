@@ -22,11 +22,13 @@ bool is_size_leased(const State& state, InodeId inode, u64 size) {
 // During a replay, the size lacks the buffered bytes.
 Task<bool> refresh_kernel(State& state, Inode current, bool is_inode_locked = false) {
   KernelFiles& kernel = state.kernel.files();
-  const auto may_write = [&state, inode = current.id, is_inode_locked] {
-    const FilePtr file = state.files.find(inode);
-    return !is_inode_locked && file != nullptr && file->writers != 0;
-  };
-  if (!state.session.is_replaying()) co_return co_await kernel.refresh(std::move(current), may_write);
+  std::function<bool()> has_writers;
+  if (!is_inode_locked && with_readers(state, current.id) != nullptr)
+    has_writers = [&state, inode = current.id] {
+      const FilePtr file = state.files.find(inode);
+      return file != nullptr && file->writers != 0;
+    };
+  if (!state.session.is_replaying()) co_return co_await kernel.refresh(std::move(current), has_writers);
   if (!kernel.needs_refresh(current)) co_return true;
   kernel.note_failed_refresh(current.id);
   co_return false;

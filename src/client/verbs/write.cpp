@@ -92,7 +92,7 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   std::optional<KernelFiles::DirectWrite> direct;
   if (past_cache) direct.emplace(kernel, file->id());
   // An append leaves no gap, but its end hides the gap of a killed writer from later requests.
-  if (!mapped && ((!past_cache && !append) || kernel.has_earlier_writes(file->id())))
+  if (!mapped && ((!past_cache && !append) || kernel.may_zero_pages(file->id())))
     kernel.note_gap(file->id(), offset, state.files.visible(*file).size);
   WriteNeeds needs{{offset, data.size()}, past_cache, {}};
   // A recall may be waiting for the pages of a mapping, so these must not wait for a lease.

@@ -85,6 +85,7 @@ Task<Result<void>> FileSystem::set_xattr(InodeId inode, std::string name, Buffer
   }
   co_await state_->write_back.flush_attributes(inode);
   const bool protects = name == meta::kRetentionXattr;
+  const bool sets_mode = name == meta::kAccessAcl;
   if (protects && file != nullptr) co_await state_->write_back.flush(file);
   meta::SetXattr set;
   set.inode = inode;
@@ -98,7 +99,8 @@ Task<Result<void>> FileSystem::set_xattr(InodeId inode, std::string name, Buffer
     co_await state_->session.command(inode.shard(), std::move(set), call);
   }
   if (const FilePtr open = state_->files.find(inode)) open->no_capability_until = {};
-  if (protects) co_await get_attributes(inode);  // open handles learn the new flags
+  // Open handles learn the new flags or mode.
+  if (protects || (sets_mode && state_->files.find(inode) != nullptr)) co_await get_attributes(inode);
   co_return Result<void>();
 }
 

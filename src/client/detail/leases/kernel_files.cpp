@@ -105,6 +105,10 @@ void KernelFiles::first_opened(const Inode& inode) {
   if (note_permissions(file, inode, false)) void_replies(inode.id);  // a request ends the doubt
 }
 
+void KernelFiles::inherit_writer(InodeId inode) {
+  if (kernel_ != nullptr) files_[inode].may_be_larger = true;
+}
+
 void KernelFiles::doubt_size(InodeId inode) {
   common_.end_loan(inode);
   if (File* const file = find(inode)) file->has_size = false;
@@ -226,14 +230,17 @@ void KernelFiles::doubt_permissions(File& file) {
   file.permissions_applied = runtime::Instant::never();
   file.cannot_refresh = false;
   file.requests_void_until = std::max(file.requests_void_until, file.uncached_replies_applied);
-  if (common_.env.now() < file.unconditional_reply_applied)
-    file.distrust_checks_until = common_.env.now() + kReplyAppliedAfter;
 }
 
 bool KernelFiles::note_permissions(File& file, const Inode& current, bool is_local_change) {
   const std::optional<Ownership> last = std::exchange(file.permissions, Ownership::of(current));
   if (!last || last == file.permissions || is_local_change) return false;
   doubt_permissions(file);
+  // A local write or truncation may have dropped a set-ID bit, which no check of an open depends on.
+  const bool affects_opens =
+      last->uid != current.uid || last->gid != current.gid || ((last->mode ^ current.mode) & 0777) != 0;
+  if (affects_opens && common_.env.now() < file.unconditional_reply_applied)
+    file.distrust_checks_until = common_.env.now() + kReplyAppliedAfter;
   return true;
 }
 
@@ -284,13 +291,16 @@ KernelFiles::Lock::~Lock() {
   files_->idle_.notify_all();
 }
 
-Task<bool> KernelFiles::refresh(Inode current, std::function<bool()> may_write) {
+Task<bool> KernelFiles::refresh(Inode current, std::function<bool()> has_writers) {
   CFS_CHECK(locked_.contains(current.id));
   if (!needs_refresh(current)) co_return true;
+  const runtime::Instant began = common_.env.now();
   const Refresh outcome = co_await kernel_->refresh(current);
   if (File* const file = find(current.id)) {
     const bool has_lowered = outcome == Refresh::applied && exceeds_size(*file, current.size);
-    if ((has_lowered || outcome == Refresh::ignored) && may_write() &&
+    const bool may_be_undone =
+        has_writers && (has_writers() || file->may_revert || began < file->unconditional_reply_applied);
+    if ((has_lowered || outcome == Refresh::ignored) && may_be_undone &&
         !CFS_MUTANT(client_trusts_refresh_beside_append))
       file->last_shrink = ++file->resizes;
     file->may_be_larger = outcome == Refresh::ignored;
@@ -337,13 +347,13 @@ Task<bool> KernelFiles::update(InodeId inode, u64 size, bool is_leased) {
 }
 
 void KernelFiles::note_raise_beside_writers(InodeId inode) {
-  if (File* const file = find(inode)) ++file->resizes;
+  if (File* const file = find(inode)) file->last_raise = ++file->resizes;
 }
 
-bool KernelFiles::has_earlier_writes(InodeId inode) const {
+bool KernelFiles::may_zero_pages(InodeId inode) const {
   const File* const file = find(inode);
-  return kernel_ != nullptr && file != nullptr && file->settled_resizes < file->resizes &&
-         (file->writers_size < file->raised_to || may_grow_back(inode));
+  return kernel_ != nullptr && file != nullptr && file->settled_resizes < file->last_raise &&
+         file->writers_size < file->raised_to;
 }
 
 bool KernelFiles::may_grow_back(InodeId inode) const {
@@ -357,7 +367,7 @@ void KernelFiles::doubt_lower_size(InodeId inode) {
 
 void KernelFiles::last_writer_closed(InodeId inode) {
   note_voided_requests(inode);  // by its writes
-  if (has_earlier_writes(inode)) mark_stale(inode);
+  if (may_zero_pages(inode)) mark_stale(inode);
   File* const file = find(inode);
   if (file == nullptr) return;
   // A refresh that is under way will no longer see this writer.

@@ -53,6 +53,7 @@ class KernelFiles {
   // The lease has ended, or the file has grown without the kernel's knowledge.
   void doubt_size(InodeId inode);
   void first_opened(const Inode& inode);
+  void inherit_writer(InodeId inode);  // its appends may use a size that only the previous process knew
   void all_leases_ended();
   void kernel_forgot(InodeId inode) { files_.erase(inode); }
 
@@ -104,8 +105,8 @@ class KernelFiles {
   };
   Task<Lock> lock(InodeId inode);
   // Does what needs_refresh() calls for; false if that failed. Requires the lock, and waits like update().
-  // `may_write` is asked afterwards whether a write can be under way.
-  Task<bool> refresh(Inode current, std::function<bool()> may_write);
+  // `has_writers` is asked afterwards. It is empty for a closed file, or with the inode locked.
+  Task<bool> refresh(Inode current, std::function<bool()> has_writers);
   void note_failed_refresh(InodeId inode);
   // Afterwards the kernel has at least this size and no older pages. Requires the lock, and that `size` is
   // the newest that this client knows. Waits for locked pages, so a request that holds any must not call it.
@@ -115,11 +116,12 @@ class KernelFiles {
   // The size was raised while the file is open for writing. A write that has read the old size may zero the
   // pages from there on at any time before its request, or without one if its caller is killed.
   void note_raise_beside_writers(InodeId inode);
-  // True until those writes have ended. Likewise after a refresh has lowered the size: an append that has
-  // read the old size restores it, so the refresh must be repeated with the inode locked.
-  bool has_earlier_writes(InodeId inode) const;
-  bool may_grow_back(InodeId inode) const;  // the second case
-  void doubt_lower_size(InodeId inode);     // if so, makes needs_refresh() true
+  bool may_zero_pages(InodeId inode) const;
+  // A refresh has lowered the size, but an append or an unconditional reply may restore the old one. It must
+  // be repeated with the inode locked.
+  bool may_grow_back(InodeId inode) const;
+  void doubt_lower_size(InodeId inode);  // if so, makes needs_refresh() true
+  bool has_earlier_writes(InodeId inode) const { return may_zero_pages(inode) || may_grow_back(inode); }
   // Waits for those writes, and drops the pages. A request whose caller holds the inode's lock must not wait.
   Task<void> wait_for_earlier_writes(Inode current);
   void last_writer_closed(InodeId inode);
@@ -149,7 +151,8 @@ class KernelFiles {
     u64 writers_size = 0;
     u64 raised_to = 0;        // by the last notification
     u64 resizes = 0;          // beside writers
-    u64 last_shrink = 0;      // its number among these
+    u64 last_raise = 0;       // its number among these
+    u64 last_shrink = 0;      // likewise
     u64 settled_resizes = 0;  // no write is left that began before these
     u32 direct_writes = 0;
     std::optional<u64> retained_version;

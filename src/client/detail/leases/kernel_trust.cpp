@@ -195,7 +195,7 @@ void KernelTrust::inherit_closed(const std::vector<InodeId>& known) {
 }
 
 Task<void> KernelTrust::forget_inherited(InodeId inode) {
-  if (!inherited_.contains(inode)) co_return;
+  if (kernel_ == nullptr || !inherited_.contains(inode)) co_return;
   co_await forget_content_within(inode, kKernelForgets);
   forget_attributes(inode);
   co_await forget_names(inode, true);

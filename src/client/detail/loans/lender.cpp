@@ -197,7 +197,7 @@ bool Lender::may_lend_for_writing(HandleId id, const Handle& handle) const {
          !meta::is_protected(*leased) && !meta::may_deny(*leased, meta::kShareWrite) &&
          file.changes.empty() && !file.range_lease.held && file.dropping_pages == 0 &&
          !file.dirty.appended_from() && state_.write_back.has_no_quota(file) &&
-         !kernel.has_earlier_writes(inode) &&
+         !kernel.may_zero_pages(inode) &&
          (handle.flags.past_cache ? !kernel.may_have_pages(inode)
                                   : kernel.writers_know_size(inode, state_.files.visible(file).size));
 }
