@@ -67,9 +67,11 @@ def volumes(web: Gateway) -> None:
     web.api("PATCH", "/qos", scope="tenant", name="a", max_write=MIB)
     command(web, "qos set --volume b1 --p99 10s")
     capped = web.pg.mount_again("capped", volume="a2")
+    time.sleep(2)  # clients follow a new cap within about a second
     began = time.monotonic()
     write(f"{capped}/more", content)
-    check(time.monotonic() - began > 1.5, "the cap does not hold")
+    seconds = time.monotonic() - began
+    check(seconds > 1.5, f"the cap does not hold: 2 MiB took {seconds:.2f} s")
     done = web.command("volume", "delete", "--purge", "a1")
     check(done.code == 0 and mounts["a1"] in done.err and capped not in done.err, f"the warning is {done.err!r}")
     web.pg.umount(mounts["a1"])
