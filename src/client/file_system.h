@@ -126,6 +126,8 @@ class FileSystem {
   void end_call(CallId call);
   // Instead of start(): goes on with the session of another process, which has called hand_over().
   Task<Result<void>> take_over(Handover from);
+  // Call this before the kernel's requests are paused. From then on, recalls cannot wait for mapped pages.
+  Task<Result<void>> prepare_handover();
   // Commits all that is buffered, gives every lease back, and says what another process needs to go on with
   // this session. The caller lets no other call begin meanwhile. Whatever changes something waits from then
   // on. If the other process fails, this one goes on with take_back(). Else destroy this without stop(),

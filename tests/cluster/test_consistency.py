@@ -273,6 +273,22 @@ def dirty_mapping(mounts):
     check(remote.read_bytes()[:6] == b"stored", "a store to a mapping is lost")
 
 
+def write_after_stores(mounts):
+    """Linux writes whole pages of a mapping back, so they must all arrive before another mount's write."""
+    for pages in (4, 100):
+        local, remote = (Path(mount, f"stored-{pages}") for mount in mounts[:2])
+        remote.write_bytes(b"." * 4096 * pages)
+        with open(local, "r+b") as file, mmap.mmap(file.fileno(), 0) as view, open(remote, "r+b", buffering=0) as other:
+            check(view[:] == other.read(), "the mapping shows other content")
+            time.sleep(0.1)  # pages that were read without a lease are gone by then
+            for page in range(pages):
+                view[page * 4096] = ord("m")
+            os.pwrite(other.fileno(), b"w", pages * 4096 - 1)
+            view.flush()
+        expected = ((b"m" + b"." * 4095) * pages)[:-1] + b"w"
+        check(remote.read_bytes() == expected, f"a write or one of {pages} earlier stores is lost")
+
+
 APPENDER = """
 import os, sys
 fd = os.open(sys.argv[1], int(sys.argv[2]) | os.O_APPEND)
@@ -318,6 +334,32 @@ def truncated_log(pg, mounts):
         read_after_truncations(f"{mounts[0]}/truncated-bound", writable / "truncated-bound", [os.O_WRONLY] * 3)
     finally:
         must(["umount", "--lazy", writable])
+
+
+def covered_mount_point(pg, mounts):
+    """The mount's thread cannot take an inode's lock through a mount point that another file system covers."""
+    if not IS_ROOT:
+        raise Skip("needs root")
+    mount, bound = pg.mount_again("covered"), Path(pg.work, "covered-bound")
+    bound.mkdir()
+    must(["mount", "--bind", mount, bound])
+
+    def warnings_after_extension(size):
+        with open(bound / f"covered-{size}", "w+b", buffering=0) as file:
+            Path(mounts[0], f"covered-{size}").write_bytes(b"r" * size)
+            fcntl.lockf(file, fcntl.LOCK_SH)
+            check(file.read() == b"r" * size, f"a read misses the size {size}")
+        return Path(pg.directory, "covered.log").read_text().count("cannot wait for local writes")
+
+    try:
+        check(warnings_after_extension(100) == 0, "the mount warns although its mount point is in place")
+        must(["mount", "--make-private", mount])
+        must(["mount", "-t", "tmpfs", "cover", mount])
+        counts = [warnings_after_extension(size) for size in (200, 300)]
+        must(["umount", mount])
+        check(counts == [1, 1], f"the mount should warn once, but the counts are {counts}")
+    finally:
+        must(["umount", "--lazy", bound])
 
 
 def extended_twice(mounts):
@@ -649,7 +691,9 @@ def run(context):
     seconds = float(os.environ.get("CONSISTENCY_SECONDS") or context.pick(12, 60, 600))
     steps = {"model": model, "calm": lambda: Run(pg, mounts, "calm", seconds).run(),
              "shrinking": lambda: shrinking(pg, mounts, seconds), "dirty_mapping": lambda: dirty_mapping(mounts),
+             "write_after_stores": lambda: write_after_stores(mounts),
              "truncated_log": lambda: truncated_log(pg, mounts),
+             "covered_mount_point": lambda: covered_mount_point(pg, mounts),
              "extended_twice": lambda: extended_twice(mounts), "appending": lambda: appending(pg, mounts, seconds),
              "stalled_writer": lambda: stalled_writer(pg, mounts), "seeks": lambda: seeks(mounts),
              "blocked_writer": lambda: blocked_writer(pg, mounts),

@@ -226,7 +226,7 @@ while True:
 """
 
 
-def shared_file(pg):
+def shared_file(context, pg):
     """A request that waits for a locked page must not keep the handover from reading that page's request."""
     other = pg.mount_again("sharer", node=2)
     open(os.path.join(pg.mount, "shared"), "w").close()
@@ -234,8 +234,8 @@ def shared_file(pg):
     programs = [subprocess.Popen([sys.executable, "-c", SHARER, os.path.join(mount, "shared"), role])
                 for mount, role in roles]
     try:
-        for _ in range(15):
-            time.sleep(0.2)
+        for _ in range(context.pick(15, 200, 1000)):
+            time.sleep(0.1)
             replace(pg)
         check(all(program.poll() is None for program in programs), "a program has failed")
     finally:
@@ -247,6 +247,6 @@ def shared_file(pg):
 def run(context):
     pg = Playground(context.work).up()
     context.steps.run("under_load", under_load, context, pg, limit=context.pick(200, 200, 1200))
-    context.steps.run("shared_file", shared_file, pg, limit=200)
+    context.steps.run("shared_file", shared_file, context, pg, limit=context.pick(200, 400, 1200))
     for bad_moment in (two_at_once, command_is_killed, new_process_is_killed, comes_too_late, times_out):
         context.steps.run(bad_moment.__name__, survives, pg, bad_moment, limit=120)

@@ -26,7 +26,7 @@ struct KernelState {
   Buffer init;  // the kernel's first request: what it can do
   std::vector<Known> known;
   std::vector<Directory> directories;
-  std::vector<Buffer> waiting;   // unanswered requests: for a lock, or before a read
+  std::vector<Buffer> waiting;   // requests that were read, but not answered
   PassthroughState passthrough;  // MountHandover sends it at its end
   static auto fields(auto& self) { return field_list(self.init, self.known, self.directories, self.waiting); }
 };

@@ -47,10 +47,10 @@ class MountCaller {
   virtual ~MountCaller() = default;
   virtual u32 thread() const = 0;  // 0 until it runs
   virtual bool has_ended() const = 0;
-  virtual bool has_reached_mount() const { return false; }  // a probe: its statfs has succeeded
-  virtual client::Refresh outcome() const {
-    return client::Refresh::unavailable;
-  }  // of a refresh that has ended
+  // The probe's statfs has succeeded, or the inode's lock was taken.
+  virtual bool has_reached_mount() const { return false; }
+  // Of a refresh that has ended.
+  virtual client::Refresh outcome() const { return client::Refresh::unavailable; }
 };
 
 struct SessionOptions {

@@ -104,24 +104,29 @@ client::Refresh refresh_attributes(const MountCalls& calls, int file) {
   return client::Refresh::ignored;
 }
 
-// Returns false if the mount point is read-only, which Linux checks before it takes the lock.
-bool lock_and_unlock(int root, u64 node, u32 generation) {
+enum class InodeLock : u8 { taken, read_only, failed };
+
+// Linux checks for a read-only mount point before it takes the lock, and the permissions after that.
+InodeLock lock_and_unlock(int root, u64 node, u32 generation) {
   const int file = open_node(root, node, generation);
-  if (file < 0) return true;
-  const std::string path = fmt::format("/proc/thread-self/fd/{}", file);  // it is an O_PATH descriptor
-  const bool is_read_only = ::removexattr(path.c_str(), access::fuse::kInodeLockXattr) != 0 && errno == EROFS;
+  if (file < 0) return errno == ESTALE ? InodeLock::taken : InodeLock::failed;  // no inode, so no writer
+  const std::string path = fmt::format("/proc/thread-self/fd/{}", file);        // it is an O_PATH descriptor
+  const int error = ::removexattr(path.c_str(), access::fuse::kInodeLockXattr) == 0 ? 0 : errno;
   ::close(file);
-  return !is_read_only;
+  if (error == EROFS) return InodeLock::read_only;
+  return error == ENOENT ? InodeLock::failed : InodeLock::taken;
 }
 
 // Programs may write through a bind mount although the mount point is read-only. The clone is not attached.
-void lock_and_unlock_in_clone(int root, u64 node, u32 generation) {
+InodeLock lock_and_unlock_in_clone(int root, u64 node, u32 generation) {
   const int clone = static_cast<int>(::syscall(SYS_open_tree, root, "", OPEN_TREE_CLONE | AT_EMPTY_PATH));
-  if (clone < 0) return;
+  if (clone < 0) return InodeLock::failed;
   mount_attr writable{.attr_clr = MOUNT_ATTR_RDONLY};
+  InodeLock outcome = InodeLock::failed;
   if (::syscall(SYS_mount_setattr, clone, "", AT_EMPTY_PATH, &writable, sizeof(writable)) == 0)
-    lock_and_unlock(clone, node, generation);
+    outcome = lock_and_unlock(clone, node, generation);
   ::close(clone);
+  return outcome;
 }
 
 // The caller relies on the calls, so `step` is repeated while its last error is a lack of resources.
@@ -228,8 +233,10 @@ std::unique_ptr<access::fuse::MountCaller> start_refresh(const access::fuse::Mou
 
 std::unique_ptr<access::fuse::MountCaller> start_inode_lock(const access::fuse::MountOptions& mount,
                                                             std::string device, u64 node, u32 generation) {
-  return std::make_unique<CallerThread>(mount, std::move(device), [=](MountCalls&, int root) {
-    if (!lock_and_unlock(root, node, generation)) lock_and_unlock_in_clone(root, node, generation);
+  return std::make_unique<CallerThread>(mount, std::move(device), [=](MountCalls& calls, int root) {
+    InodeLock outcome = lock_and_unlock(root, node, generation);
+    if (outcome == InodeLock::read_only) outcome = lock_and_unlock_in_clone(root, node, generation);
+    calls.has_reached_mount = outcome == InodeLock::taken;
   });
 }
 

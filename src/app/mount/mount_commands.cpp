@@ -18,7 +18,7 @@ runtime::Task<Result<MountHandover>> prepare_handover(Mount& mount, std::string 
   MountHandover out = handover_of(mount, metrics);
   out.birth = mount.client->rpc().birth();
   out.allows_idmap = mount.session->stats().allows_idmap;
-  co_await mount.client->files().flush_all();  // so that programs wait for little
+  co_await mount.client->files().prepare_handover();
   out.kernel = co_await mount.session->hand_over();
   Result<client::Handover> files = co_await mount.client->files().hand_over().result();
   if (!files) {

@@ -309,6 +309,43 @@ TEST_F(KernelFilesTest, a_successor_trusts_neither_the_pages_nor_the_size_of_a_w
   next.fs->set_kernel(nullptr);
 }
 
+// The request that holds the page is left to the next process.
+TEST_F(KernelFilesTest, a_handover_passes_on_an_invalidation_that_waits_for_a_page) {
+  is_page_locked = true;
+  runtime::Scope writer(b.node.executor());
+  writer.spawn([](FileSystem* fs, InodeId inode) -> Task<void> {
+    (void)co_await fs->set_attributes(inode, {.size = 6}).result();
+  }(b.fs.get(), file));
+  cluster.world.run_for(100ms);
+  const runtime::Instant began = a.node.now();
+  const Handover handover = cluster.run(a, a.fs->hand_over()).value();
+  EXPECT_LT(a.node.now() - began, 100ms);
+  EXPECT_EQ(std::ranges::count(handover.kernel_knows, file), 1);
+  cluster.world.run_for(100ms);
+}
+
+// A read without a lease may wait at the leader for that very recall, and keeps its page locked.
+TEST_F(KernelFilesTest, the_recall_of_an_inherited_lease_does_not_wait_for_a_read) {
+  is_page_locked = true;
+  ASSERT_TRUE(cluster.run(a, a.fs->hand_over()));
+  a.fs->take_back();
+  runtime::Scope reader(a.node.executor());
+  cluster.next_answer_after = 3s;
+  reader.spawn([](FileSystem* fs, HandleId handle) -> Task<void> {
+    (void)co_await fs->read(handle, 0, 4096).result();
+  }(a.fs.get(), local));
+  cluster.world.run_for(100ms);
+  const runtime::Instant began = b.node.now();
+  EXPECT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.size = 6})));
+  EXPECT_LT(b.node.now() - began, 100ms);
+  cluster.world.run_for(5s);
+}
+
+TEST_F(KernelFilesTest, a_handover_begins_with_the_writeback_of_mapped_pages) {
+  ASSERT_TRUE(cluster.run(a, a.fs->prepare_handover()));
+  EXPECT_EQ(notices, Notices{"pages"});
+}
+
 TEST_F(KernelFilesTest, the_next_open_refreshes_a_size_that_a_closed_writer_may_have_restored) {
   refresh_outcome = Refresh::applied;
   ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.size = 1})));

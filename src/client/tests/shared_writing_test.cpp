@@ -25,11 +25,11 @@ class LockingKernel final : public KernelCaches {
   }
   Task<void> forget_name(InodeId, std::string) override { co_return; }
 
-  Task<Result<void>> write(HandleId handle, u64 offset, std::string text, bool append) {
+  Task<Result<void>> write(HandleId handle, u64 offset, std::string text, bool append, bool mapped = false) {
     while (locked_) co_await unlocked_.wait();
     locked_ = true;
     Result<void> done =
-        co_await at_.fs->write(handle, offset, Buffer::copy_of(as_bytes(text)), append).result();
+        co_await at_.fs->write(handle, offset, Buffer::copy_of(as_bytes(text)), append, mapped).result();
     locked_ = false;
     unlocked_.notify_all();
     co_return done;
@@ -52,7 +52,7 @@ class LockingKernel final : public KernelCaches {
     while (!mapped_.empty()) {
       const Stored page = mapped_.back();
       mapped_.pop_back();
-      EXPECT_TRUE((co_await write(page.handle, page.offset, page.text, false).result()).has_value());
+      EXPECT_TRUE((co_await write(page.handle, page.offset, page.text, false, true).result()).has_value());
     }
   }
 
@@ -225,6 +225,49 @@ TEST_F(SharedWritingTest, what_two_clients_store_through_maps_is_there_after_the
   });
   EXPECT_EQ(content(0), std::string(8192, '9'));
   EXPECT_EQ(content(1), std::string(8192, '9'));
+}
+
+class MappedPagesTest : public SharedWritingTest {
+ protected:
+  static constexpr u64 kPages = 40;
+  void SetUp() override {
+    SharedWritingTest::SetUp();
+    ASSERT_TRUE(cluster.run(a, a.fs->set_attributes(files[0].inode.id, {.size = kPages * 4096})));
+    cluster.world.run_for(5s);
+  }
+  // The kernel writes the first of these pages back last.
+  void map_and_store(SharedCluster::Client& at, LockingKernel& kernel, HandleId handle, u64 from, u64 to) {
+    ASSERT_TRUE(cluster.run(b, b.fs->get_attributes(files[1].inode.id)));  // so nobody has the write lease
+    ASSERT_TRUE(cluster.run(at, at.fs->read(handle, 0, 4096)));
+    for (u64 page = from; page < to; ++page) kernel.store_in_map(handle, page * 4096, std::string(4096, 'm'));
+  }
+  runtime::Duration time_of_write(const std::string& text) {
+    const runtime::Instant began = b.node.now();
+    EXPECT_TRUE(cluster.run(b, kernels[1].write(files[1].handle, 0, text, false)));
+    const runtime::Duration took = b.node.now() - began;
+    cluster.world.run_for(3s);
+    return took;
+  }
+};
+
+TEST_F(MappedPagesTest, earlier_stores_of_another_client_do_not_undo_a_write) {
+  for (const std::string text : {"one", "two"}) {
+    map_and_store(a, kernels[0], files[0].handle, 0, kPages);
+    time_of_write(text);
+    EXPECT_EQ(content(0).substr(0, 4), text + "m");
+  }
+}
+
+TEST_F(MappedPagesTest, two_writebacks_that_wait_for_each_other_delay_only_one_write) {
+  SharedCluster::Client& c = cluster.add_client("c");
+  LockingKernel third(c);
+  const HandleId handle = cluster.run(c, c.fs->open(files[0].inode.id, {.write = true}))->handle;
+  for (const runtime::Duration limit : {1500ms, 100ms}) {
+    map_and_store(a, kernels[0], files[0].handle, 1, 20);
+    map_and_store(c, third, handle, 20, kPages);
+    EXPECT_LT(time_of_write("one"), limit);
+    EXPECT_EQ(std::ranges::count(content(0), 'm'), (kPages - 1) * 4096);
+  }
 }
 
 }  // namespace

@@ -51,12 +51,9 @@ Task<Error> must_be_closed(State& state, FilePtr file) {
                   fmt::join(path, "/"))};
 }
 
-}  // namespace
-
-Task<Result<Handover>> FileSystem::hand_over() {
-  State& state = *state_;
+Task<Result<void>> stop_changes(FileSystem& fs, State& state) {
   state.lender.end_all_loans();
-  co_await flush_all();
+  co_await fs.flush_all();
   co_await state.recalls.leave_all();
   std::vector<FilePtr> reserved;
   for (const auto& [number, handle] : state.files.handles())
@@ -76,7 +73,26 @@ Task<Result<Handover>> FileSystem::hand_over() {
   if (!ready || failed != nullptr) {
     state.session.go_on();
     if (ready) ready = fail(co_await must_be_closed(state, failed));
-    co_return fail(ready.error());
+  }
+  co_return ready;
+}
+
+}  // namespace
+
+Task<Result<void>> FileSystem::prepare_handover() {
+  std::vector<InodeId> writable;
+  for (const auto& [inode, file] : state_->files.all())
+    if (file->writers != 0 && state_->kernel.files().may_have_pages(inode)) writable.push_back(inode);
+  co_await state_->kernel.write_back_mappings(std::move(writable));
+  co_return co_await flush_all().result();  // so that programs wait for little
+}
+
+Task<Result<Handover>> FileSystem::hand_over() {
+  State& state = *state_;
+  state.kernel.set_paused(true);
+  if (const Result<void> stopped = co_await stop_changes(*this, state).result(); !stopped) {
+    state.kernel.set_paused(false);
+    co_return fail(stopped.error());
   }
   Handover out;
   out.session = state.session.id();
@@ -101,7 +117,10 @@ Task<Result<Handover>> FileSystem::hand_over() {
   co_return out;
 }
 
-void FileSystem::take_back() { state_->session.go_on(); }
+void FileSystem::take_back() {
+  state_->kernel.set_paused(false);
+  state_->session.go_on();
+}
 
 Task<Result<void>> FileSystem::adopt_files(Handover from) {
   State& state = *state_;

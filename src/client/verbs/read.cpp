@@ -172,6 +172,11 @@ Task<Result<ReadResult>> read_with_retries(State& state, HandleId handle, u64 of
   const FilePtr file = co_await state.files.file_of(handle);
   if (fills == FillsPages::yes && !std::exchange(file->has_cached_reads, true))
     state.lender.end_write_loan(file->id());
+  // Without a lease it may wait for other clients, and those for the recall of the previous process's lease.
+  std::optional<KernelTrust::HeldUp> held_up;
+  if (fills == FillsPages::yes && state.kernel.is_inherited(file->id()) &&
+      state.leases.granted(file->id()) == LeaseMode::none && !CFS_MUTANT(inherited_recall_waits_for_read))
+    held_up.emplace(state.kernel, file->id());
   const u64 arrival = file->pending_writes.begin_read();
   const u64 size = state.files.visible(*file).size;
   const auto timer =

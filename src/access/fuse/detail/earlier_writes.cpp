@@ -1,5 +1,6 @@
 // Waits for writes that may zero a file's old end: docs/architecture/kernel.md#writes-beyond-the-end.
 #include "access/fuse/detail/session.h"
+#include "base/log.h"
 
 namespace claudefs::access::fuse::detail {
 
@@ -57,7 +58,14 @@ Task<bool> Session::wait_for_writes(InodeId inode, u32 generation) {
     const std::unique_ptr<MountCaller> caller =
         context_.options.lock_inode(context_.node_of(inode), generation);
     if (caller == nullptr) co_return false;
-    if (co_await poll_until([&] { return caller->has_ended(); })) co_return true;
+    if (co_await poll_until([&] { return caller->has_ended(); })) {
+      // The cause lasts, so a repeat would block the reads for good.
+      if (!caller->has_reached_mount() && !std::exchange(has_warned_of_inode_lock_, true))
+        log::warn("fuse",
+                  "cannot wait for local writes, which weakens the coherence of shared files: keep the mount "
+                  "point in place and writable, and /proc mounted; see docs/limits.md");
+      co_return true;
+    }
   }
   repeat_reads(inode);
   co_return false;

@@ -9,7 +9,7 @@ using namespace std::chrono_literals;
 namespace {
 // So long a request may take that is under way. Programs wait meanwhile.
 constexpr runtime::Duration kAnsweredWithin = 5s;
-constexpr runtime::Duration kMinPause = 25ms, kMaxPause = 400ms, kBetweenPauses = 10ms;
+constexpr runtime::Duration kDrainPoll = 1ms, kStuckAfter = 100ms;
 }  // namespace
 
 void Session::pass_on(Pending& pending) {
@@ -28,23 +28,52 @@ void Session::pass_on_lock_waits() {
   }
 }
 
-// A request may wait for a page whose READ or WRITE is still unread. So a pause in which the requests do not
-// end is repeated a few times. The last one stays in force.
-Task<void> Session::pause_reading(runtime::PausableDevice* device) {
-  const auto has_requests = [this] { return pending_.size() > context_.lock_waits.size(); };
-  for (runtime::Duration pause = kMinPause;; pause *= 2) {
-    paused_ = true;
-    device->pause();
-    if (pause > kMaxPause) co_return;
-    const runtime::Instant end = env_.now() + pause;
-    while (readers_left_ != 0 || has_requests())
-      if (!co_await changed_.wait_until(end)) break;
-    if (readers_left_ != 0 || !has_requests() || ended_) co_return;
-    paused_ = false;
-    device->resume();
-    start_reading();
-    co_await env_.executor().sleep(kBetweenPauses);
+// A read or a writeback waits for no page, but a write may. So writes are served only for a request that was
+// there before the pause, or is stuck itself. Otherwise the writers of many files would never all be idle.
+void Session::serve_page_holders(runtime::Instant paused_at) {
+  const runtime::Instant stuck_since = std::max(paused_at, env_.now() - kStuckAfter);
+  const bool serves_writes =
+      std::ranges::any_of(pending_, [&](const auto& each) { return each.second->started <= stuck_since; });
+  for (const Buffer& packet : std::exchange(passed_on_, {})) {
+    fuse_in_header header{};
+    Result<Request> request = parse_request(packet, header);
+    const bool is_write = request && header.opcode == FUSE_WRITE;
+    const bool is_due =
+        is_write ? serves_writes || (request->as<fuse_write_in>().write_flags & FUSE_WRITE_CACHE) != 0
+                 : request && header.opcode == FUSE_READ;
+    if (is_due && page_notifications_.contains(header.nodeid))
+      submit(std::move(*request));
+    else
+      passed_on_.push_back(packet);
   }
+}
+
+Task<bool> Session::wait_for_readers(runtime::Instant deadline) {
+  while (readers_left_ != 0)
+    if (!co_await changed_.wait_until(deadline)) co_return false;
+  co_return true;
+}
+
+// A request may wait for a notification, and that for a page whose READ or WRITE is still unread. Then this
+// reads on to find those, and take() defers all requests.
+Task<bool> Session::drain(runtime::PausableDevice* device) {
+  const runtime::Instant paused_at = env_.now(), deadline = paused_at + kAnsweredWithin;
+  paused_ = true;
+  device->pause();
+  if (!co_await wait_for_readers(deadline)) co_return false;
+  for (pass_on_lock_waits(); !pending_.empty(); pass_on_lock_waits()) {
+    if (env_.now() >= deadline) co_return false;
+    if (!page_notifications_.empty() && !ended_) {
+      if (readers_left_ == 0) {
+        device->resume();
+        start_reading();
+      }
+      serve_page_holders(paused_at);
+    }
+    co_await env_.executor().sleep(kDrainPoll);
+  }
+  device->pause();
+  co_return co_await wait_for_readers(deadline);
 }
 
 Task<Result<KernelState>> Session::hand_over() {
@@ -59,18 +88,15 @@ Task<Result<KernelState>> Session::hand_over() {
     context_.passthrough->cache().resume();
     co_return fail(Errc::busy, "a copy to the passthrough cache has not stopped within 5 s: try again");
   }
-  KernelState out;
-  const runtime::Instant deadline = env_.now() + kAnsweredWithin;
-  co_await pause_reading(device);
-  for (pass_on_lock_waits(); readers_left_ != 0 || !pending_.empty(); pass_on_lock_waits())
-    if (!co_await changed_.wait_until(deadline)) {
-      take_back();
-      co_return fail(Errc::busy,
-                     "a request has not been answered for 5 s: see `claudefs status`, and try again");
-    }
+  if (!co_await drain(device)) {
+    take_back();
+    co_return fail(Errc::busy,
+                   "a request has not been answered for 5 s: see `claudefs status`, and try again");
+  }
   if (lends_) context_.fs.lending().settle();
   co_await context_.renamed.drain();
   co_await catch_up();
+  KernelState out;
   out.waiting = passed_on_;
   out.init = init_;
   if (context_.passthrough) out.passthrough = context_.passthrough->state();

@@ -54,6 +54,12 @@ Task<void> Session::notify_patiently(std::vector<Buffer> packet) {
     (void)co_await device_->write(std::move(packet)).result();
 }
 
+Task<void> Session::notify_pages(u64 node, std::vector<Buffer> packet) {
+  const auto entry = page_notifications_.insert(node);
+  co_await notify_patiently(std::move(packet));
+  page_notifications_.erase(entry);
+}
+
 // The kernel knows an inode only when the thread that asked for its name has run again. A notice that comes
 // before that is lost, and the kernel would trust attributes that are old by now. So this repeats it.
 Task<void> Session::drop_attributes(InodeId inode) {
@@ -99,8 +105,8 @@ Task<void> Session::forget_content(InodeId inode) { return forget_range(inode, 0
 
 Task<void> Session::forget_range(InodeId inode, u64 offset, u64 length) {
   if (ended_) co_return;
-  co_await notify_patiently(
-      inode_notice(context_.node_of(inode), static_cast<i64>(offset), static_cast<i64>(length)));
+  const u64 node = context_.node_of(inode);
+  co_await notify_pages(node, inode_notice(node, static_cast<i64>(offset), static_cast<i64>(length)));
 }
 
 // Only a store sets the size unconditionally, and Linux does that before it copies the data. The copy is made
@@ -110,7 +116,7 @@ Task<void> Session::extend(InodeId inode, u64 size) {
   CFS_CHECK(size != 0);
   const fuse_notify_store_out out{.nodeid = context_.node_of(inode), .offset = size - 1, .size = 1};
   std::vector<Buffer> body{bytes_of(out), Buffer::unreadable_byte()};
-  co_await notify_patiently(notice(FUSE_NOTIFY_STORE, std::move(body)));
+  co_await notify_pages(out.nodeid, notice(FUSE_NOTIFY_STORE, std::move(body)));
 }
 
 Task<void> Session::drop_name(Place place, u32 flags) {

@@ -121,6 +121,7 @@ Task<void> Session::read_requests() {
 }
 
 void Session::take(Buffer packet) {
+  if (paused_) return passed_on_.push_back(std::move(packet));
   fuse_in_header header{};
   Result<Request> request = parse_request(packet, header);
   if (!request) {

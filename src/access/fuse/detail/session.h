@@ -75,7 +75,9 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   void report_operation(const Request& request, std::optional<client::OperationSample> sample);
   void pass_on(Pending& pending);
   void pass_on_lock_waits();
-  Task<void> pause_reading(runtime::PausableDevice* device);
+  Task<bool> drain(runtime::PausableDevice* device);  // false: it has timed out
+  Task<bool> wait_for_readers(runtime::Instant deadline);
+  void serve_page_holders(runtime::Instant paused_at);
   Task<void> initialise(Request request);
   Result<void> prepare_queues(const fuse_init_in& in);
   Task<void> open_queues(Result<void> prepared);
@@ -121,6 +123,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   Task<void> finish_on_retired_node(const Request& request, Reply& reply);
   Task<void> notify(std::vector<Buffer> packet);
   Task<void> notify_patiently(std::vector<Buffer> packet);
+  Task<void> notify_pages(u64 node, std::vector<Buffer> packet);
   Task<void> drop_name(Place place, u32 flags);
   // Call this before you tell the kernel where a directory is. If another client has moved the directory, the
   // kernel may still have it at its old place: makes it drop that. Returns false if there was nothing to do.
@@ -151,8 +154,10 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   // It grows so that a slow root is reached too, and stays well below the timeout of a recall.
   runtime::Backoff refresh_timeout_{std::chrono::seconds(1), std::chrono::seconds(8)};
   bool refresh_awaits_probe_ = false;
+  bool has_warned_of_inode_lock_ = false;
   std::set<InodeId> refreshes_between_writes_;
   std::set<InodeId> background_waits_;
+  std::multiset<u64> page_notifications_;  // by node; they may be waiting for a locked page
   MountProbe probe_{context_.options};
   SessionStats stats_;
   unsigned readers_left_ = 0;

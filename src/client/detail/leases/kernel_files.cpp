@@ -409,7 +409,7 @@ bool KernelFiles::may_have_pages(InodeId inode) const {
 std::vector<InodeId> KernelFiles::with_pages() const {
   std::vector<InodeId> out;
   for (const auto& [inode, file] : files_)
-    if (file.has_pages) out.push_back(inode);
+    if (may_have_pages(inode)) out.push_back(inode);
   return out;
 }
 

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "base/log.h"
 #include "base/mutant.h"
 #include "client/detail/leases/lease_cache.h"
 #include "meta/bulk_recall.h"
@@ -24,6 +25,8 @@ constexpr runtime::Duration kKernelForgets = 5s;
 // Limit while a request for the file waits for other clients (HeldUp). A kernel that has no locked pages
 // needs less.
 constexpr runtime::Duration kKernelHeldUp = 2ms;
+// A recalled writeback that takes longer is assumed to wait for that of another client, which waits for it.
+constexpr runtime::Duration kWritebackWithin = 1s;
 
 }  // namespace
 
@@ -202,16 +205,58 @@ Task<void> KernelTrust::forget_inherited(InodeId inode) {
   inherited_.erase(inode);
 }
 
+KernelTrust::HeldUp::HeldUp(KernelTrust& kernel, InodeId inode, bool is_recalled_writeback)
+    : kernel_(kernel) {
+  const runtime::Instant now = kernel_.common_.env.now();
+  const bool is_awaited = is_recalled_writeback && !kernel_.stalled_writebacks_.contains(inode, now) &&
+                          !CFS_MUTANT(recall_overtakes_mapped_pages);
+  const runtime::Instant until = is_awaited ? now + kWritebackWithin : runtime::Instant{};
+  if (until < kernel_.recall_waits_until(inode)) kernel_.clock_.changed.notify_all();
+  entry_ = kernel_.held_up_.emplace(inode, until);
+}
+
+runtime::Instant KernelTrust::recall_waits_until(InodeId inode) const {
+  const auto first = held_up_.lower_bound({inode, runtime::Instant{}});
+  return first != held_up_.end() && first->first == inode ? first->second : runtime::Instant::never();
+}
+
+void KernelTrust::note_stalled_writeback(InodeId inode) {
+  if (stalled_writebacks_.contains(inode, common_.env.now())) return;
+  stalled_writebacks_.note(inode, common_.env.now());
+  log::warn("client",
+            "another mount changes a file before its mapped pages are written back, which may undo writes to "
+            "those pages: call msync before others write them",
+            {log::kv("inode", inode)});
+}
+
 Task<void> KernelTrust::forget_content_within(InodeId inode, runtime::Duration limit) {
   if (!files_.may_have_pages(inode)) co_return;
   const auto done = std::make_shared<bool>(false);
   common_.scope.spawn(forget_content_then_set(inode, done));
   const runtime::Instant began = common_.env.now();
-  while (!*done) {
-    const bool held_up = held_up_.contains(inode) && !CFS_MUTANT(recall_waits_for_writer);
-    const runtime::Instant end = began + (held_up ? std::min(limit, kKernelHeldUp) : limit);
-    if (common_.env.now() >= end) co_return;
-    co_await clock_.changed.wait_until(end);
+  for (bool has_writebacks = false; !*done;) {
+    runtime::Instant until = is_paused_ ? runtime::Instant{} : recall_waits_until(inode);
+    if (CFS_MUTANT(recall_waits_for_writer)) until = runtime::Instant::never();
+    has_writebacks |= until != runtime::Instant{} && until != runtime::Instant::never();
+    const runtime::Instant end = std::min(began + limit, std::max(began + kKernelHeldUp, until));
+    if (common_.env.now() < end) {
+      co_await clock_.changed.wait_until(end);
+      continue;
+    }
+    if (has_writebacks && until != runtime::Instant{}) note_stalled_writeback(inode);
+    co_return;
+  }
+}
+
+Task<void> KernelTrust::write_back_mappings(std::vector<InodeId> inodes) {
+  const runtime::Instant deadline = common_.env.now() + kKernelForgets;
+  for (std::size_t first = 0; first < inodes.size(); first += kNoticesTogether) {
+    std::vector<std::shared_ptr<bool>> done;
+    for (std::size_t i = first; i < std::min(inodes.size(), first + kNoticesTogether); ++i)
+      common_.scope.spawn(forget_content_then_set(inodes[i], done.emplace_back(std::make_shared<bool>())));
+    for (const std::shared_ptr<bool>& is_done : done)
+      while (!*is_done)
+        if (!co_await clock_.changed.wait_until(deadline)) co_return;
   }
 }
 

@@ -13,6 +13,7 @@
 #include "client/detail/leases/given_names.h"
 #include "client/detail/leases/kernel_files.h"
 #include "client/detail/leases/lease_clock.h"
+#include "client/detail/leases/shared_files.h"
 #include "client/detail/names/fragments.h"
 #include "client/kernel_caches.h"
 
@@ -21,6 +22,8 @@ namespace claudefs::client {
 class LeaseCache;
 
 class KernelTrust {
+  using HeldUps = std::multiset<std::pair<InodeId, runtime::Instant>>;  // and until when a recall may wait
+
  public:
   KernelTrust(Common common, LeaseClock& clock, const Fragments& fragments)
       : common_(common), clock_(clock), fragments_(fragments), files_(common) {}
@@ -54,6 +57,7 @@ class KernelTrust {
   void forget_attributes(InodeId inode);
   // For a recall, which must end even if a page stays locked. Reads then still wait for the invalidation.
   Task<void> forget_content_within(InodeId inode, runtime::Duration limit);
+  Task<void> write_back_mappings(std::vector<InodeId> inodes);  // by invalidating their pages
   // Of a directory, or of a fragment. `was_used`: this client knew names there.
   Task<void> forget_names(InodeId place, bool was_used);
   // Gives the kernel no more names of this fragment's directory, and waits until it trusts none.
@@ -66,6 +70,8 @@ class KernelTrust {
   std::vector<InodeId> known() const;
   void inherit(const std::vector<InodeId>& known);
   Task<void> forget_inherited(InodeId inode);
+  bool is_inherited(InodeId inode) const { return inherited_.contains(inode); }
+  void end_inheritance(InodeId inode) { inherited_.erase(inode); }  // the recall of a newer lease covers it
   // After a crash: any of these may have old pages, which go at its next open.
   void inherit_closed(const std::vector<InodeId>& known);
   Task<void> forget_all_attributes() { return kernel_->forget_all_attributes(); }
@@ -102,21 +108,23 @@ class KernelTrust {
   // until it is answered, so a recall cannot wait for the kernel to drop those pages.
   class [[nodiscard]] HeldUp {
    public:
-    HeldUp(KernelTrust& kernel, InodeId inode) : kernel_(kernel), inode_(inode) {
-      if (++kernel_.held_up_[inode_] == 1) kernel_.clock_.changed.notify_all();
-    }
+    // `is_recalled_writeback`: a recall has made the kernel write this page of a mapping. It does wait for
+    // that, or the remaining pages would overwrite the other client's change.
+    HeldUp(KernelTrust& kernel, InodeId inode, bool is_recalled_writeback = false);
     HeldUp(const HeldUp&) = delete;
     HeldUp& operator=(const HeldUp&) = delete;
-    ~HeldUp() {
-      const auto at = kernel_.held_up_.find(inode_);
-      if (--at->second == 0) kernel_.held_up_.erase(at);
-    }
+    ~HeldUp() { kernel_.held_up_.erase(entry_); }
 
    private:
     KernelTrust& kernel_;
-    InodeId inode_;
+    HeldUps::iterator entry_;
   };
-  bool is_held_up(InodeId inode) const { return held_up_.contains(inode); }
+  bool is_held_up(InodeId inode) const { return recall_waits_until(inode) != runtime::Instant::never(); }
+  // During a handover any page may be locked by a request that waits for the next process.
+  void set_paused(bool is_paused) {
+    is_paused_ = is_paused;
+    clock_.changed.notify_all();
+  }
 
  private:
   struct Given {
@@ -138,6 +146,8 @@ class KernelTrust {
     u64 newest = 0;  // when the newest was asked, on `clock_`
   };
   runtime::Duration max_name_timeout(InodeId place, InodeId inode);
+  runtime::Instant recall_waits_until(InodeId inode) const;
+  void note_stalled_writeback(InodeId inode);
   Task<void> forget_content_then_set(InodeId inode, std::shared_ptr<bool> done);
   Task<void> forget_name(InodeId parent, std::string name);
   Task<void> forget_together(InodeId directory, std::span<const std::string> names, runtime::Instant limit);
@@ -150,8 +160,10 @@ class KernelTrust {
   IdMap<InodeId, Given> given_;              // under the lease of each inode
   std::map<InodeId, Contention> contended_;  // directories that others change too
   std::map<InodeId, Questions> questions_;   // not answered yet
-  std::map<InodeId, u32> held_up_;           // number of HeldUp by file
+  HeldUps held_up_;
+  SharedFiles stalled_writebacks_{std::chrono::seconds(30)};
   std::set<InodeId> inherited_;
+  bool is_paused_ = false;
   GivenNames more_names_;
 };
 

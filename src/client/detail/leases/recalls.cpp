@@ -221,6 +221,7 @@ Task<void> Recalls::give_back(meta::Recall recall, Wanted wanted) {
     }
     if (session != session_.id()) co_return;
     kernel_.forget_attributes(inode);
+    kernel_.end_inheritance(inode);
     leases_.drop(inode);
   } else {
     leases_.keep(inode, leases_.granted(inode));

@@ -12,10 +12,11 @@ namespace claudefs::client {
 
 class SharedFiles {
  public:
+  explicit SharedFiles(runtime::Duration shared_for) : shared_for_(shared_for) {}
   // Another client has written to `inode`, or wants to, while this client writes to it.
   void note(InodeId inode, runtime::Instant now) {
     std::erase_if(until_, [&](const auto& file) { return file.second <= now; });
-    until_[inode] = now + kSharedFor;
+    until_[inode] = now + shared_for_;
   }
   bool contains(InodeId inode, runtime::Instant now) const {
     const auto at = until_.find(inode);
@@ -23,7 +24,7 @@ class SharedFiles {
   }
 
  private:
-  static constexpr runtime::Duration kSharedFor = std::chrono::seconds(2);
+  runtime::Duration shared_for_;
   std::map<InodeId, runtime::Instant> until_;
 };
 

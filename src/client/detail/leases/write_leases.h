@@ -36,7 +36,7 @@ class WriteLeases {
   ShardLeaders& leaders_;
   KernelTrust& kernel_;
   Promises& promises_;
-  SharedFiles shared_;
+  SharedFiles shared_{std::chrono::seconds(2)};
 };
 
 }  // namespace claudefs::client
