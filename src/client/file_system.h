@@ -126,14 +126,17 @@ class FileSystem {
   void end_call(CallId call);
   // Instead of start(): goes on with the session of another process, which has called hand_over().
   Task<Result<void>> take_over(Handover from);
+  // Call this before any verb, once the other process has called complete_handover() or has ended.
+  Task<void> complete_takeover();
   // Call this before the kernel's requests are paused. From then on, recalls cannot wait for mapped pages.
   Task<Result<void>> prepare_handover();
   // Commits all that is buffered, gives every lease back, and says what another process needs to go on with
   // this session. The caller lets no other call begin meanwhile. Whatever changes something waits from then
-  // on. If the other process fails, this one goes on with take_back(). Else destroy this without stop(),
-  // which would end the session.
+  // on. If the other process fails, this one goes on with take_back(). Else call complete_handover(), and
+  // destroy this without stop(), which would end the session.
   Task<Result<Handover>> hand_over();
   void take_back();
+  void complete_handover();
   // Writes back what is dirty and ends background work. Errors: the first write-back that failed.
   Task<Result<void>> stop();
   void set_patience(runtime::Duration patience);  // also for operations that wait now

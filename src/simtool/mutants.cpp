@@ -287,6 +287,8 @@ constexpr UnitTest kUnitTests[] = {
      "LeasesTest.after_a_write_past_its_pages_the_kernel_drops_those_from_there_on", true},
     {"append_overtakes_notice", "test_client",
      "LeasesTest.an_append_waits_for_pages_that_the_kernel_is_still_dropping", true},
+    {"both_processes_answer_recalls", "test_client", "HandoverTest.*", true},
+    {"successor_keeps_early_leases", "test_client", "HandoverTest.*", true},
     {"recall_overtakes_mapped_pages", "test_client", "MappedPagesTest.*", true},
     {"inherited_recall_waits_for_read", "test_client", "KernelFilesTest.the_recall_of_an_inherited_*", true},
     {"recall_waits_for_writer", "test_client", "SharedWritingTest.*", true},

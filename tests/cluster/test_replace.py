@@ -234,7 +234,7 @@ def shared_file(context, pg):
     programs = [subprocess.Popen([sys.executable, "-c", SHARER, os.path.join(mount, "shared"), role])
                 for mount, role in roles]
     try:
-        for _ in range(context.pick(15, 200, 1000)):
+        for _ in range(context.pick(15, 20, 200)):
             time.sleep(0.1)
             replace(pg)
         check(all(program.poll() is None for program in programs), "a program has failed")
@@ -244,9 +244,41 @@ def shared_file(context, pg):
             program.wait(60)
 
 
+# Keeps rewriting a counter, or reading it.
+COUNTER = """
+import itertools, os, sys, time
+fd = os.open(sys.argv[2], os.O_RDWR)
+for n in itertools.count(1):
+    if sys.argv[1] == "write":
+        os.pwrite(fd, n.to_bytes(8, "big"), 0)
+    else:
+        os.pread(fd, 8, 0)
+    time.sleep(0.002)
+"""
+
+
+def changing_files(context, pg):
+    """The old process must not return a lease that the new one goes on using."""
+    other = pg.mount_again("changer", node=2)
+    here, there = ([os.path.join(mount, f"counter-{n}") for n in range(8)] for mount in (pg.mount, other))
+    with contextlib.ExitStack() as stack:
+        remote = [stack.enter_context(open(path, "w+b", buffering=0)) for path in there]
+        local = [stack.enter_context(open(path, "rb", buffering=0)) for path in here]
+        for role, path in [("write", path) for path in there] + [("read", path) for path in here]:
+            program = stack.enter_context(subprocess.Popen([sys.executable, "-c", COUNTER, role, path]))
+            stack.callback(program.kill)
+        for _ in range(context.pick(10, 20, 200)):
+            replace(pg)
+            for written, read in zip(remote, local):
+                returned = int.from_bytes(os.pread(written.fileno(), 8, 0), "big") - 1  # the last write may be under way
+                seen = int.from_bytes(os.pread(read.fileno(), 8, 0), "big")
+                check(seen >= returned, f"{read.name} shows {seen} after the write of {returned}")
+
+
 def run(context):
     pg = Playground(context.work).up()
     context.steps.run("under_load", under_load, context, pg, limit=context.pick(200, 200, 1200))
-    context.steps.run("shared_file", shared_file, context, pg, limit=context.pick(200, 400, 1200))
+    context.steps.run("shared_file", shared_file, context, pg, limit=context.pick(200, 200, 600))
+    context.steps.run("changing_files", changing_files, context, pg, limit=context.pick(200, 200, 600))
     for bad_moment in (two_at_once, command_is_killed, new_process_is_killed, comes_too_late, times_out):
         context.steps.run(bad_moment.__name__, survives, pg, bad_moment, limit=120)

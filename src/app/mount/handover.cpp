@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <climits>
 #include <csignal>
+#include <thread>
 
 #include "app/manage.h"
 #include "app/mount/thread_states.h"
@@ -25,6 +26,11 @@ bool is_taken(int connection) {
   // The answer may come at this very moment. After the shutdown, it is either here or cannot be sent.
   ::shutdown(connection, SHUT_RDWR);
   return ::recv(connection, &answer, 1, MSG_DONTWAIT) == 1;
+}
+
+void say_released(int connection) {
+  const std::byte released{1};
+  (void)::send(connection, &released, 1, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
 Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted, unsigned timeout_seconds) {
@@ -46,15 +52,18 @@ Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted, unsigned 
   return out;
 }
 
+static bool has_died(const TakenMount& taken) {
+  ucred peer{};
+  socklen_t size = sizeof peer;
+  return ::getsockopt(taken.connection, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.pid > 0 &&
+         (is_ending(static_cast<u32>(peer.pid)).value_or(false) ||
+          (::kill(peer.pid, 0) != 0 && errno == ESRCH));
+}
+
 // The old process waits 30 s before it serves again. If it has died sooner, its offer stands.
 static Result<void> check_ended_offer(const TakenMount& taken) {
   constexpr std::chrono::seconds kOfferStandsFor{25};
-  ucred peer{};
-  socklen_t size = sizeof peer;
-  const bool has_died =
-      ::getsockopt(taken.connection, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.pid > 0 &&
-      (is_ending(static_cast<u32>(peer.pid)).value_or(false) || (::kill(peer.pid, 0) != 0 && errno == ESRCH));
-  if (has_died && std::chrono::steady_clock::now() - taken.asked_at < kOfferStandsFor) return {};
+  if (has_died(taken) && std::chrono::steady_clock::now() - taken.asked_at < kOfferStandsFor) return {};
   return fail(
       Errc::timed_out,
       "the mount's old process does not wait for this one any more: see `claudefs status`, and try again");
@@ -70,6 +79,16 @@ Result<void> say_taken(const TakenMount& taken) {
   const std::byte answer{1};
   if (::send(taken.connection, &answer, 1, MSG_NOSIGNAL) != 1) return check_ended_offer(taken);
   return {};
+}
+
+// An older release may wait at its exit for a request that only this process can answer. It has closed its
+// connections by then, so the limit costs only time.
+void wait_until_released(const TakenMount& taken) {
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(2);
+  std::byte released{};
+  while (::recv(taken.connection, &released, 1, MSG_DONTWAIT) != 1 && !has_died(taken) &&
+         std::chrono::steady_clock::now() < deadline)
+    std::this_thread::sleep_for(std::chrono::microseconds(500));
 }
 
 }  // namespace claudefs::app

@@ -70,6 +70,7 @@ struct MountHandover {
 Result<void> send_handover(int connection, int device, const MountHandover& handover);
 // Returns false if the new process has given up or is late. Then its say_taken() fails, so only one serves.
 bool is_taken(int connection);
+void say_released(int connection);  // it answers no more recalls
 
 // The new process:
 struct TakenMount {
@@ -83,5 +84,7 @@ Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted, unsigned 
 // Both fail if the old process may have served again since its offer.
 Result<void> check_still_offered(const TakenMount& taken);
 Result<void> say_taken(const TakenMount& taken);
+// Waits for say_released(). An older release does not send that, so then it waits for the process to end.
+void wait_until_released(const TakenMount& taken);
 
 }  // namespace claudefs::app

@@ -47,8 +47,12 @@ runtime::Task<void> hand_over(Mount& mount, int connection) {
     const Result<void> sent = send_handover(connection, mount.fuse, *handover);
     if (sent) loss = {};
     taken = ready && sent && is_taken(connection);
-    ::close(connection);
   });
+  if (taken) {
+    mount.client->files().complete_handover();
+    say_released(connection);
+  }
+  ::close(connection);
   if (!taken) {
     log::warn("mount", "the mount stays with this process",
               {log::kv("why", ready ? "the other process did not take it" : handover->refused)});

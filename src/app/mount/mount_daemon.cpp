@@ -314,8 +314,10 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   if (!exports && !is_successor) co_return exports;
   if (taken && !is_successor) {
     co_await say_taken(*taken);
-    ::close(taken->connection);
     mount.owns_session = true;
+    co_await mount.reactor.env().offload().run([&taken] { wait_until_released(*taken); });
+    ::close(taken->connection);
+    co_await mount.client->files().complete_takeover();
   }
   const int device = taken ? taken->device : co_await access::fuse::mount(mount.options.mount);
   if (!is_successor) mount.fuse = ::dup(device);

@@ -46,6 +46,9 @@ TEST(MountSocket, both_processes_agree_on_who_has_the_mount) {
     if (in_time) {
       EXPECT_TRUE(say_taken(taken));
       EXPECT_TRUE(is_taken(older));
+      say_released(older);
+      wait_until_released(taken);
+      EXPECT_EQ(::read(newer, ends, 1), -1) << "the message is still there";
     } else {
       EXPECT_FALSE(is_taken(older));
       EXPECT_FALSE(check_still_offered(taken));

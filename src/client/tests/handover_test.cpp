@@ -24,6 +24,38 @@ class HandoverTest : public LeasesTest {
   }
 };
 
+// While the new process is cut off, the old one's keep-alives direct the recalls to itself.
+TEST_F(HandoverTest, the_old_process_returns_no_lease_that_the_new_one_uses) {
+  for (const bool is_complete : {false, true}) {
+    SCOPED_TRACE(is_complete);
+    const std::string name = fmt::format("next-{}", is_complete);
+    SharedCluster::Client& old = cluster.add_client("old-" + name);
+    const InodeId file = create(old, name).inode.id;
+    SharedCluster::Client& next = cluster.start_client(name, {}, hand_over(old));
+    const auto complete = [&] {
+      old.fs->complete_handover();
+      ASSERT_TRUE(sim::run(cluster.world, next.node, next.fs->complete_takeover()));
+    };
+    if (is_complete) complete();
+    ASSERT_EQ(size_of(next, file), 0u);
+    cluster.world.isolate(name);
+    cluster.world.run_for(meta::kKeepAliveEvery + 100ms);
+    bool is_resized = false;
+    runtime::Scope writer(b.node.executor());
+    writer.spawn([](FileSystem* fs, InodeId inode, bool* done) -> Task<void> {
+      *done = (co_await fs->set_attributes(inode, {.size = 6}).result()).has_value();
+    }(b.fs.get(), file, &is_resized));
+    cluster.world.run_for(500ms);
+    EXPECT_EQ(is_resized, !is_complete);
+    if (!is_complete) complete();
+    cluster.world.heal();
+    cluster.world.isolate("old-" + name);
+    ASSERT_TRUE(cluster.world.run_until([&] { return is_resized; }, 10s));
+    EXPECT_EQ(size_of(next, file), 6u);
+    cluster.world.run_for(30s);
+  }
+}
+
 TEST_F(HandoverTest, what_the_old_process_still_wants_to_change_is_not_taken_for_a_request_of_the_new) {
   const Opened file = create(a, "f");
   ASSERT_TRUE(write(a, file.handle, 0, "old").has_value());

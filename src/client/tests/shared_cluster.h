@@ -41,6 +41,12 @@ class SharedCluster {
   };
   // `from`: the client goes on with the session of another one.
   Client& add_client(const std::string& name, Options options = {}, std::optional<Handover> from = {}) {
+    const bool takes_over = from.has_value();
+    Client& client = start_client(name, std::move(options), std::move(from));
+    if (takes_over) EXPECT_TRUE(sim::run(world, client.node, client.fs->complete_takeover()));
+    return client;
+  }
+  Client& start_client(const std::string& name, Options options, std::optional<Handover> from) {
     clients.push_back(std::make_unique<Client>(world.add_node(name)));
     Client& client = *clients.back();
     client.rpc = net::Client::create(client.node, identity, &client.pushes);

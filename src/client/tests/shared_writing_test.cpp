@@ -261,12 +261,17 @@ TEST_F(MappedPagesTest, earlier_stores_of_another_client_do_not_undo_a_write) {
 TEST_F(MappedPagesTest, two_writebacks_that_wait_for_each_other_delay_only_one_write) {
   SharedCluster::Client& c = cluster.add_client("c");
   LockingKernel third(c);
-  const HandleId handle = cluster.run(c, c.fs->open(files[0].inode.id, {.write = true}))->handle;
-  for (const runtime::Duration limit : {1500ms, 100ms}) {
+  int round = 0;
+  for (const runtime::Duration limit : {1500ms, 100ms, 100ms}) {
+    if (++round == 3) {
+      ASSERT_TRUE(cluster.run(a, a.fs->rename({meta::kRootInode, "shared", meta::kRootInode, "first"})));
+      SetUp();
+    }
+    const HandleId handle = cluster.run(c, c.fs->open(files[0].inode.id, {.write = true}))->handle;
     map_and_store(a, kernels[0], files[0].handle, 1, 20);
     map_and_store(c, third, handle, 20, kPages);
     EXPECT_LT(time_of_write("one"), limit);
-    EXPECT_EQ(std::ranges::count(content(0), 'm'), (kPages - 1) * 4096);
+    if (round < 3) EXPECT_EQ(std::ranges::count(content(0), 'm'), (kPages - 1) * 4096);
   }
 }
 

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "base/mutant.h"
 #include "client/detail/replay/replay_paths.h"
 #include "client/detail/state.h"
 
@@ -120,6 +121,15 @@ Task<Result<Handover>> FileSystem::hand_over() {
 void FileSystem::take_back() {
   state_->kernel.set_paused(false);
   state_->session.go_on();
+}
+
+void FileSystem::complete_handover() { state_->recalls.set_answering(false); }
+
+// The other process may have answered the recall of any lease that this one has got so far.
+Task<void> FileSystem::complete_takeover() {
+  if (!CFS_MUTANT(successor_keeps_early_leases)) co_await state_->recalls.leave_all();
+  state_->recalls.set_answering(true);
+  state_->leaders.hurry();  // recalls follow the last keep-alive
 }
 
 Task<Result<void>> FileSystem::adopt_files(Handover from) {

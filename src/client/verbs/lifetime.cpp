@@ -12,7 +12,10 @@ std::unique_ptr<FileSystem> FileSystem::create(Parts parts, Options options) {
 }
 
 Task<Result<void>> FileSystem::start() { return begin(std::nullopt); }
-Task<Result<void>> FileSystem::take_over(Handover from) { return begin(std::move(from)); }
+Task<Result<void>> FileSystem::take_over(Handover from) {
+  state_->recalls.set_answering(false);
+  return begin(std::move(from));
+}
 
 Task<Result<void>> FileSystem::begin(std::optional<Handover> from) {
   State& state = *state_;

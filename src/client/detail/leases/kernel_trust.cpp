@@ -27,6 +27,8 @@ constexpr runtime::Duration kKernelForgets = 5s;
 constexpr runtime::Duration kKernelHeldUp = 2ms;
 // A recalled writeback that takes longer is assumed to wait for that of another client, which waits for it.
 constexpr runtime::Duration kWritebackWithin = 1s;
+// A job that maps many files on several mounts would wait that long for each.
+constexpr runtime::Duration kWritebackWithinAfterStall = 20ms;
 
 }  // namespace
 
@@ -210,7 +212,9 @@ KernelTrust::HeldUp::HeldUp(KernelTrust& kernel, InodeId inode, bool is_recalled
   const runtime::Instant now = kernel_.common_.env.now();
   const bool is_awaited = is_recalled_writeback && !kernel_.stalled_writebacks_.contains(inode, now) &&
                           !CFS_MUTANT(recall_overtakes_mapped_pages);
-  const runtime::Instant until = is_awaited ? now + kWritebackWithin : runtime::Instant{};
+  const runtime::Duration limit =
+      now < kernel_.short_writebacks_until_ ? kWritebackWithinAfterStall : kWritebackWithin;
+  const runtime::Instant until = is_awaited ? now + limit : runtime::Instant{};
   if (until < kernel_.recall_waits_until(inode)) kernel_.clock_.changed.notify_all();
   entry_ = kernel_.held_up_.emplace(inode, until);
 }
@@ -221,11 +225,14 @@ runtime::Instant KernelTrust::recall_waits_until(InodeId inode) const {
 }
 
 void KernelTrust::note_stalled_writeback(InodeId inode) {
-  if (stalled_writebacks_.contains(inode, common_.env.now())) return;
-  stalled_writebacks_.note(inode, common_.env.now());
+  const runtime::Instant now = common_.env.now();
+  if (stalled_writebacks_.contains(inode, now)) return;
+  stalled_writebacks_.note(inode, now);
+  if (now < short_writebacks_until_) return;
+  if (now >= recall_waits_until(inode)) short_writebacks_until_ = now + kStallRemembered;
   log::warn("client",
-            "another mount changes a file before its mapped pages are written back, which may undo writes to "
-            "those pages: call msync before others write them",
+            "another mount changes a file before its mapped pages are written back: if it writes those pages "
+            "too, call msync first",
             {log::kv("inode", inode)});
 }
 

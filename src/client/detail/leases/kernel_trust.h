@@ -161,7 +161,9 @@ class KernelTrust {
   std::map<InodeId, Contention> contended_;  // directories that others change too
   std::map<InodeId, Questions> questions_;   // not answered yet
   HeldUps held_up_;
-  SharedFiles stalled_writebacks_{std::chrono::seconds(30)};
+  static constexpr runtime::Duration kStallRemembered = std::chrono::seconds(30);
+  SharedFiles stalled_writebacks_{kStallRemembered};
+  runtime::Instant short_writebacks_until_{};
   std::set<InodeId> inherited_;
   bool is_paused_ = false;
   GivenNames more_names_;

@@ -50,11 +50,18 @@ Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& sessio
   pushes->add(meta::RecallIdle::kMethod, std::bind_front(&Recalls::on_bulk_recall, this));
 }
 
+Result<void> Recalls::check_answering() const {
+  // The session is about to end, and its leases end with it.
+  if (!common_.scope.accepting()) return fail(Errc::cancelled, "the mount is ending");
+  if (!answers_ && !CFS_MUTANT(both_processes_answer_recalls))
+    return fail(Errc::unavailable, "another process has the mount");
+  return {};
+}
+
 // Runs on the file system's scope, because the connection that brought the recall outlives the file system.
 Task<Result<net::Reply>> Recalls::on_recall(net::Request request) {
   const meta::Recall recall = co_await wire::decode<meta::Recall>(request.body);
-  // The session is about to end, and its leases end with it.
-  if (!common_.scope.accepting()) co_return fail(Errc::cancelled, "the mount is ending");
+  co_await check_answering();
   const auto done = std::make_shared<runtime::Event>(common_.env.executor());
   common_.scope.spawn(runtime::set_after(obey_and_catch_up(recall), done));
   co_await done->wait();
@@ -105,7 +112,7 @@ Task<void> Recalls::obey(meta::Recall recall) {
 
 Task<Result<net::Reply>> Recalls::on_bulk_recall(net::Request request) {
   meta::RecallIdle recall = co_await wire::decode<meta::RecallIdle>(request.body);
-  if (!common_.scope.accepting()) co_return fail(Errc::cancelled, "the mount is ending");
+  co_await check_answering();
   const auto done = std::make_shared<runtime::Event>(common_.env.executor());
   const auto reply = std::make_shared<meta::RecallIdle::Reply>();
   common_.scope.spawn(runtime::set_after(return_idle(std::move(recall), reply), done));
