@@ -127,7 +127,7 @@ class FileSystem {
   // Instead of start(): goes on with the session of another process, which has called hand_over().
   Task<Result<void>> take_over(Handover from);
   // Call this before any verb, once the other process has called complete_handover() or has ended.
-  Task<void> complete_takeover();
+  Task<void> complete_takeover(bool is_from_older_release = false);
   // Call this before the kernel's requests are paused. From then on, recalls cannot wait for mapped pages.
   Task<Result<void>> prepare_handover();
   // Commits all that is buffered, gives every lease back, and says what another process needs to go on with

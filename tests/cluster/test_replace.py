@@ -275,10 +275,26 @@ def changing_files(context, pg):
                 check(seen >= returned, f"{read.name} shows {seen} after the write of {returned}")
 
 
+def cached_metadata(pg):
+    """The kernel keeps attributes and names across a handover, and a remote change must still invalidate them."""
+    there, here = Path(pg.mount_again("owner", node=2), "cached"), Path(pg.mount, "cached")
+    there.mkdir()
+    for n in range(3):
+        (there / f"file-{n}").touch(0o644)
+        with open(here / f"file-{n}", "rb") as file:
+            check(os.fstat(file.fileno()).st_mode & 0o777 == 0o644, "the file has another mode")
+            must([claudefs(), "mount", "--replace", pg.mount], 60, env=clean_environment(pg.work))
+            (there / f"file-{n}").chmod(0o600)
+            check(os.fstat(file.fileno()).st_mode & 0o777 == 0o600, "a remote chmod is not seen")
+        (there / f"file-{n}").rename(there / "renamed")
+        check(not (here / f"file-{n}").exists(), "a remote rename is not seen")
+
+
 def run(context):
     pg = Playground(context.work).up()
     context.steps.run("under_load", under_load, context, pg, limit=context.pick(200, 200, 1200))
     context.steps.run("shared_file", shared_file, context, pg, limit=context.pick(200, 200, 600))
     context.steps.run("changing_files", changing_files, context, pg, limit=context.pick(200, 200, 600))
+    context.steps.run("cached_metadata", cached_metadata, pg, limit=200)
     for bad_moment in (two_at_once, command_is_killed, new_process_is_killed, comes_too_late, times_out):
         context.steps.run(bad_moment.__name__, survives, pg, bad_moment, limit=120)

@@ -83,12 +83,13 @@ Result<void> say_taken(const TakenMount& taken) {
 
 // An older release may wait at its exit for a request that only this process can answer. It has closed its
 // connections by then, so the limit costs only time.
-void wait_until_released(const TakenMount& taken) {
+bool wait_until_released(const TakenMount& taken) {
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(2);
-  std::byte released{};
-  while (::recv(taken.connection, &released, 1, MSG_DONTWAIT) != 1 && !has_died(taken) &&
-         std::chrono::steady_clock::now() < deadline)
-    std::this_thread::sleep_for(std::chrono::microseconds(500));
+  for (std::byte released{};; std::this_thread::sleep_for(std::chrono::microseconds(500))) {
+    const bool is_over = has_died(taken) || std::chrono::steady_clock::now() >= deadline;
+    if (::recv(taken.connection, &released, 1, MSG_DONTWAIT) == 1) return true;
+    if (is_over) return false;
+  }
 }
 
 }  // namespace claudefs::app

@@ -84,7 +84,8 @@ Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted, unsigned 
 // Both fail if the old process may have served again since its offer.
 Result<void> check_still_offered(const TakenMount& taken);
 Result<void> say_taken(const TakenMount& taken);
-// Waits for say_released(). An older release does not send that, so then it waits for the process to end.
-void wait_until_released(const TakenMount& taken);
+// Waits for say_released(). An older release does not send that, so then it waits for the process to end,
+// and returns false.
+bool wait_until_released(const TakenMount& taken);
 
 }  // namespace claudefs::app

@@ -315,9 +315,10 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   if (taken && !is_successor) {
     co_await say_taken(*taken);
     mount.owns_session = true;
-    co_await mount.reactor.env().offload().run([&taken] { wait_until_released(*taken); });
+    bool is_released = false;
+    co_await mount.reactor.env().offload().run([&] { is_released = wait_until_released(*taken); });
     ::close(taken->connection);
-    co_await mount.client->files().complete_takeover();
+    co_await mount.client->files().complete_takeover(!is_released);
   }
   const int device = taken ? taken->device : co_await access::fuse::mount(mount.options.mount);
   if (!is_successor) mount.fuse = ::dup(device);

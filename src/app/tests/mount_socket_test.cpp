@@ -47,8 +47,7 @@ TEST(MountSocket, both_processes_agree_on_who_has_the_mount) {
       EXPECT_TRUE(say_taken(taken));
       EXPECT_TRUE(is_taken(older));
       say_released(older);
-      wait_until_released(taken);
-      EXPECT_EQ(::read(newer, ends, 1), -1) << "the message is still there";
+      EXPECT_TRUE(wait_until_released(taken));
     } else {
       EXPECT_FALSE(is_taken(older));
       EXPECT_FALSE(check_still_offered(taken));

@@ -341,6 +341,32 @@ TEST_F(KernelFilesTest, the_recall_of_an_inherited_lease_does_not_wait_for_a_rea
   cluster.world.run_for(5s);
 }
 
+TEST_F(KernelFilesTest, a_handover_passes_on_cached_attributes_and_names) {
+  const InodeId other = create(a, "other").inode.id;
+  cluster.world.run_for(10s);
+  ASSERT_TRUE(cluster.run(a, a.fs->lookup(meta::kRootInode, "other")));
+  size_of(a, other);
+  ASSERT_GT(a.fs->give_attributes(other), 0s);
+  ASSERT_GT(a.fs->give_name(meta::kRootInode, "other", other), 0s);
+  const Handover handover = cluster.run(a, a.fs->hand_over()).value();
+  EXPECT_EQ(std::ranges::count(handover.kernel_knows, other), 1);
+  EXPECT_EQ(std::ranges::count(handover.kernel_knows, meta::kRootInode), 1);
+}
+
+TEST_F(KernelFilesTest, a_recall_invalidates_what_an_older_release_has_not_passed_on) {
+  Handover handover = cluster.run(a, a.fs->hand_over()).value();
+  handover.kernel_knows.clear();
+  a.fs->complete_handover();
+  SharedCluster::Client& next = cluster.start_client("next", {}, std::move(handover));
+  ASSERT_TRUE(sim::run(cluster.world, next.node, next.fs->complete_takeover(true)));
+  cluster.world.isolate("a");
+  next.fs->set_kernel(this);
+  notices.clear();
+  EXPECT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = 0600})));
+  EXPECT_EQ(notices, Notices{"attributes"});
+  next.fs->set_kernel(nullptr);
+}
+
 TEST_F(KernelFilesTest, a_handover_begins_with_the_writeback_of_mapped_pages) {
   ASSERT_TRUE(cluster.run(a, a.fs->prepare_handover()));
   EXPECT_EQ(notices, Notices{"pages"});

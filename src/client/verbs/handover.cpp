@@ -126,7 +126,8 @@ void FileSystem::take_back() {
 void FileSystem::complete_handover() { state_->recalls.set_answering(false); }
 
 // The other process may have answered the recall of any lease that this one has got so far.
-Task<void> FileSystem::complete_takeover() {
+Task<void> FileSystem::complete_takeover(bool is_from_older_release) {
+  if (is_from_older_release) state_->kernel.inherit_unlisted();
   if (!CFS_MUTANT(successor_keeps_early_leases)) co_await state_->recalls.leave_all();
   state_->recalls.set_answering(true);
   state_->leaders.hurry();  // recalls follow the last keep-alive

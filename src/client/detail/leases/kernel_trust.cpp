@@ -207,6 +207,21 @@ Task<void> KernelTrust::forget_inherited(InodeId inode) {
   inherited_.erase(inode);
 }
 
+Task<void> KernelTrust::forget_unlisted(InodeId inode) {
+  if (!unlisted_since_ || common_.env.now() >= *unlisted_since_ + meta::kLeaseTrusted) co_return;
+  files_.void_replies(inode);
+  const runtime::Instant names_expire = *unlisted_since_ + kNameTrusted + kJiffyRounding;
+  if (meta::may_be_directory(inode)) co_await common_.env.executor().sleep_until(names_expire);
+}
+
+void KernelTrust::lease_ended(InodeId inode) {
+  files_.doubt_size(inode);
+  if (is_paused_ && (has_attributes(inode) || has_names(inode) || files_.may_have_pages(inode)))
+    inherited_.insert(inode);
+  else
+    given_.erase(inode);
+}
+
 KernelTrust::HeldUp::HeldUp(KernelTrust& kernel, InodeId inode, bool is_recalled_writeback)
     : kernel_(kernel) {
   const runtime::Instant now = kernel_.common_.env.now();

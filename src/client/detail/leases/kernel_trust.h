@@ -72,13 +72,13 @@ class KernelTrust {
   Task<void> forget_inherited(InodeId inode);
   bool is_inherited(InodeId inode) const { return inherited_.contains(inode); }
   void end_inheritance(InodeId inode) { inherited_.erase(inode); }  // the recall of a newer lease covers it
+  // An older release passes on only the inodes with pages, so for a while any recall invalidates.
+  void inherit_unlisted() { unlisted_since_ = common_.env.now(); }
+  Task<void> forget_unlisted(InodeId inode);
   // After a crash: any of these may have old pages, which go at its next open.
   void inherit_closed(const std::vector<InodeId>& known);
   Task<void> forget_all_attributes() { return kernel_->forget_all_attributes(); }
-  void lease_ended(InodeId inode) {  // nothing is trusted under it any more
-    given_.erase(inode);
-    files_.doubt_size(inode);
-  }
+  void lease_ended(InodeId inode);  // nothing is trusted under it any more, except in a handover
 
   // A question of the kernel for an inode's attributes, until we answer. The kernel drops the answer if a
   // notice about the inode, or the answer to another question about it, comes first (asked_since).
@@ -165,6 +165,7 @@ class KernelTrust {
   SharedFiles stalled_writebacks_{kStallRemembered};
   runtime::Instant short_writebacks_until_{};
   std::set<InodeId> inherited_;
+  std::optional<runtime::Instant> unlisted_since_;
   bool is_paused_ = false;
   GivenNames more_names_;
 };

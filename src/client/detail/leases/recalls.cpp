@@ -70,6 +70,7 @@ Task<Result<net::Reply>> Recalls::on_recall(net::Request request) {
 
 Task<void> Recalls::obey_and_catch_up(meta::Recall recall) {
   co_await inherited_.before_recall(recall.inode);
+  if (!recall.keep_read) co_await kernel_.forget_unlisted(recall.inode);
   co_await obey(recall);
   co_await kernel_.catch_up();
   common_.recorder.commit();  // a successor must not rely on the lease
@@ -132,6 +133,7 @@ Task<void> Recalls::return_idle(meta::RecallIdle recall, std::shared_ptr<meta::R
   const LeaseMode left = recall.keep_read ? LeaseMode::read : LeaseMode::none;
   for (const InodeId file : recall.files) {
     if (recall.session != session_.id()) break;
+    if (!recall.keep_read) co_await kernel_.forget_unlisted(file);
     if (!is_idle(file)) continue;
     const meta::Recall one{recall.session, file, recall.sequence, recall.term, recall.keep_read};
     leases_.void_older_grants(one);
