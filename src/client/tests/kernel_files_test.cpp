@@ -341,15 +341,16 @@ TEST_F(KernelFilesTest, the_recall_of_an_inherited_lease_does_not_wait_for_a_rea
   cluster.world.run_for(5s);
 }
 
-TEST_F(KernelFilesTest, a_handover_passes_on_cached_attributes_and_names) {
+TEST_F(KernelFilesTest, a_handover_invalidates_attributes_and_passes_on_names) {
   const InodeId other = create(a, "other").inode.id;
   cluster.world.run_for(10s);
   ASSERT_TRUE(cluster.run(a, a.fs->lookup(meta::kRootInode, "other")));
   size_of(a, other);
   ASSERT_GT(a.fs->give_attributes(other), 0s);
   ASSERT_GT(a.fs->give_name(meta::kRootInode, "other", other), 0s);
+  notices.clear();
   const Handover handover = cluster.run(a, a.fs->hand_over()).value();
-  EXPECT_EQ(std::ranges::count(handover.kernel_knows, other), 1);
+  EXPECT_EQ(std::ranges::count(notices, "attributes"), 1);
   EXPECT_EQ(std::ranges::count(handover.kernel_knows, meta::kRootInode), 1);
 }
 

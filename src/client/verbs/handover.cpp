@@ -56,6 +56,7 @@ Task<Result<void>> stop_changes(FileSystem& fs, State& state) {
   state.lender.end_all_loans();
   co_await fs.flush_all();
   co_await state.recalls.leave_all();
+  co_await state.kernel.catch_up();
   std::vector<FilePtr> reserved;
   for (const auto& [number, handle] : state.files.handles())
     if (handle.file->quota.may_be_there) reserved.push_back(handle.file);

@@ -216,7 +216,8 @@ Task<void> KernelTrust::forget_unlisted(InodeId inode) {
 
 void KernelTrust::lease_ended(InodeId inode) {
   files_.doubt_size(inode);
-  if (is_paused_ && (has_attributes(inode) || has_names(inode) || files_.may_have_pages(inode)))
+  if (is_paused_) forget_attributes(inode);
+  if (is_paused_ && (has_names(inode) || files_.may_have_pages(inode)))
     inherited_.insert(inode);
   else
     given_.erase(inode);
