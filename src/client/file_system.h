@@ -135,6 +135,9 @@ class FileSystem {
   // on. If the other process fails, this one goes on with take_back(). Else call complete_handover(), and
   // destroy this without stop(), which would end the session.
   Task<Result<Handover>> hand_over();
+  // After hand_over(). This process may be suspended before it can call complete_handover(), so each recall
+  // asks whether the other one has taken the session.
+  void offer_session(std::function<bool()> is_taken);
   void take_back();
   void complete_handover();
   // Writes back what is dirty and ends background work. Errors: the first write-back that failed.

@@ -8,6 +8,7 @@
 #include "client/snapshot_inode.h"
 #include "client/types.h"
 #include "codec/secret_key.h"
+#include "meta/snapshots.h"
 
 namespace claudefs::client {
 
@@ -52,6 +53,7 @@ struct Handover {
   std::vector<HandleId> keep_access_time{};         // also of directories
   std::map<InodeId, SnapshotInode> snapshot_ids{};  // sent at the end too
   std::map<InodeId, Name> names{};                  // likewise: of open files, for a replay
+  std::vector<meta::SnapshotRef> write_through;     // snapshots that are being taken; MountHandover sends it
   static auto fields(auto& self) {
     return field_list(self.session, self.last_request, self.key, self.last_handle, self.files,
                       self.directories, self.removed, self.kernel_knows);

@@ -20,17 +20,23 @@ Result<void> send_handover(int connection, int device, const MountHandover& hand
   return send_message(connection, wire::encode(handover), device);
 }
 
+bool is_taken_now(int connection) {
+  std::byte answer{};
+  return ::recv(connection, &answer, 1, MSG_DONTWAIT | MSG_PEEK) == 1;
+}
+
 bool is_taken(int connection) {
   std::byte answer{};
-  if (TEMP_FAILURE_RETRY(::recv(connection, &answer, 1, 0)) == 1) return true;
+  if (TEMP_FAILURE_RETRY(::recv(connection, &answer, 1, MSG_PEEK)) == 1) return true;
   // The answer may come at this very moment. After the shutdown, it is either here or cannot be sent.
   ::shutdown(connection, SHUT_RDWR);
-  return ::recv(connection, &answer, 1, MSG_DONTWAIT) == 1;
+  return is_taken_now(connection);
 }
 
 void say_released(int connection) {
-  const std::byte released{1};
-  (void)::send(connection, &released, 1, MSG_NOSIGNAL | MSG_DONTWAIT);
+  std::byte message{};
+  (void)::recv(connection, &message, 1, MSG_DONTWAIT);  // unread, it would make the close a reset
+  (void)::send(connection, &message, 1, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
 Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted, unsigned timeout_seconds) {

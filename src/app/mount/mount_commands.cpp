@@ -41,6 +41,7 @@ runtime::Task<void> hand_over(Mount& mount, int connection) {
     co_await close_socket(mount);
     co_await mount.metrics.stop();
     mount.recovery->dismiss();
+    mount.client->files().offer_session([connection] { return is_taken_now(connection); });
   }
   bool taken = false;
   co_await mount.reactor.env().offload().run([&] {

@@ -46,6 +46,7 @@ TEST(MountSocket, both_processes_agree_on_who_has_the_mount) {
     if (in_time) {
       EXPECT_TRUE(say_taken(taken));
       EXPECT_TRUE(is_taken(older));
+      EXPECT_TRUE(is_taken_now(older));
       say_released(older);
       EXPECT_TRUE(wait_until_released(taken));
     } else {

@@ -1,5 +1,6 @@
 // Goal: a client that goes on with the session of another one keeps its files and locks, and loses nothing.
 #include "client/tests/leases_fixture.h"
+#include "meta/history/commands.h"
 
 namespace claudefs::client::testing {
 namespace {
@@ -54,6 +55,36 @@ TEST_F(HandoverTest, the_old_process_returns_no_lease_that_the_new_one_uses) {
     EXPECT_EQ(size_of(next, file), 6u);
     cluster.world.run_for(30s);
   }
+}
+
+TEST_F(HandoverTest, after_a_failed_one_a_file_that_another_has_opened_keeps_its_last_writes) {
+  const Opened file = create(a, "f");
+  (void)hand_over(a);
+  a.fs->take_back();
+  const HandleId there = open(b, file.inode.id, reading());
+  ASSERT_TRUE(cluster.run(a, a.fs->unlink(meta::kRootInode, "f", {})));
+  ASSERT_TRUE(write(a, file.handle, 0, "last"));
+  ASSERT_TRUE(cluster.run(a, a.fs->flush(file.handle)));
+  ASSERT_TRUE(cluster.run(a, a.fs->release(file.handle)));
+  EXPECT_EQ(read(b, there), "last");
+}
+
+TEST_F(HandoverTest, open_files_are_reported_before_their_leases_are_left) {
+  create(a, "f");
+  const u64 before = cluster.requests_of[meta::HoldOpen::kKind];
+  (void)hand_over(a);
+  EXPECT_EQ(cluster.requests_of[meta::HoldOpen::kKind], before + 1);
+}
+
+TEST_F(HandoverTest, only_the_process_that_has_the_mount_flushes_for_a_snapshot) {
+  const auto flush = [&](u64 id) {
+    const meta::FlushClients op{{a.fs->volume().id, meta::SnapshotId{id}}};
+    return cluster.run(b, b.router->call(ShardId{0}, op, {}))->waiting_for;
+  };
+  create(a, "f");
+  EXPECT_EQ(flush(1), "");
+  EXPECT_EQ(hand_over(a).write_through.size(), 1u);
+  EXPECT_NE(flush(2), "");
 }
 
 TEST_F(HandoverTest, what_the_old_process_still_wants_to_change_is_not_taken_for_a_request_of_the_new) {

@@ -55,6 +55,7 @@ Task<Error> must_be_closed(State& state, FilePtr file) {
 Task<Result<void>> stop_changes(FileSystem& fs, State& state) {
   state.lender.end_all_loans();
   co_await fs.flush_all();
+  co_await state.purge_guard.tell_untold();  // the leases protect open files only until here
   co_await state.recalls.leave_all();
   co_await state.kernel.catch_up();
   std::vector<FilePtr> reserved;
@@ -93,6 +94,7 @@ Task<Result<Handover>> FileSystem::hand_over() {
   State& state = *state_;
   state.kernel.set_paused(true);
   if (const Result<void> stopped = co_await stop_changes(*this, state).result(); !stopped) {
+    state.kernel.inherit(state.kernel.known());
     state.kernel.set_paused(false);
     co_return fail(stopped.error());
   }
@@ -113,13 +115,19 @@ Task<Result<Handover>> FileSystem::hand_over() {
   }
   std::ranges::sort(out.keep_access_time);
   for (const auto& [inode, attributes] : state.directories.removed) out.removed.push_back(attributes);
+  out.write_through = state.session.write_through().under_way();
   out.snapshot_ids = state.snapshot_ids.in_use();
   out.kernel_knows = state.kernel.known();
   state.kernel.inherit(out.kernel_knows);  // in case this process goes on
   co_return out;
 }
 
+void FileSystem::offer_session(std::function<bool()> is_taken) {
+  state_->recalls.answer_while(std::not_fn(std::move(is_taken)));
+}
+
 void FileSystem::take_back() {
+  state_->recalls.set_answering(true);
   state_->kernel.set_paused(false);
   state_->session.go_on();
 }
@@ -136,6 +144,7 @@ Task<void> FileSystem::complete_takeover(bool is_from_older_release) {
 
 Task<Result<void>> FileSystem::adopt_files(Handover from) {
   State& state = *state_;
+  for (const meta::SnapshotRef snapshot : from.write_through) state.session.write_through().begin(snapshot);
   state.snapshot_ids.adopt(from.snapshot_ids);
   for (const auto& [id, inode] : from.snapshot_ids) state.pin_snapshot_id(id);
   std::map<InodeId, Inode> known;

@@ -89,6 +89,16 @@ void PurgeGuard::tell_all() {
   for (auto& [shard, inodes] : open) common_.scope.spawn(report(shard, std::move(inodes)));
 }
 
+Task<void> PurgeGuard::tell_untold() {
+  std::map<ShardId, std::vector<InodeId>> untold;
+  for (const auto& [inode, file] : files_.all())
+    if (file->handles != 0 && !file->told_open && !is_in_snapshot(inode))
+      untold[inode.shard()].push_back(inode);
+  std::vector<Task<void>> reports;
+  for (auto& [shard, inodes] : untold) reports.push_back(report(shard, std::move(inodes)));
+  co_await runtime::join_all(common_.env.executor(), std::move(reports));
+}
+
 Task<void> PurgeGuard::tell_all_now_and_then() {
   while (!co_await common_.stopping.wait_until(common_.env.now() + common_.options.hold_interval)) tell_all();
 }

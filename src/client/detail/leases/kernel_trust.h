@@ -121,6 +121,7 @@ class KernelTrust {
   };
   bool is_held_up(InodeId inode) const { return recall_waits_until(inode) != runtime::Instant::never(); }
   // During a handover any page may be locked by a request that waits for the next process.
+  bool is_paused() const { return is_paused_; }
   void set_paused(bool is_paused) {
     is_paused_ = is_paused;
     clock_.changed.notify_all();

@@ -53,7 +53,7 @@ Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& sessio
 Result<void> Recalls::check_answering() const {
   // The session is about to end, and its leases end with it.
   if (!common_.scope.accepting()) return fail(Errc::cancelled, "the mount is ending");
-  if (!answers_ && !CFS_MUTANT(both_processes_answer_recalls))
+  if (!answers_() && !CFS_MUTANT(both_processes_answer_recalls))
     return fail(Errc::unavailable, "another process has the mount");
   return {};
 }
@@ -176,7 +176,10 @@ Task<void> Recalls::return_shared(InodeId place) {
 Task<void> Recalls::leave_all() {
   for (const InodeId place : shared_.places()) co_await return_shared(place);
   const std::map<InodeId, FilePtr> open = files_.all();
-  for (const auto& entry : open) co_await return_ranges(entry.second);
+  for (const auto& [inode, file] : open) {
+    file->only_ours = false;
+    co_await return_ranges(file);
+  }
   for (const InodeId inode : leases_.all_granted()) {
     while (leases_.is_leaving(inode)) co_await clock_.changed.wait();
     if (leases_.granted(inode) == LeaseMode::none) continue;

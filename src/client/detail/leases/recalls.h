@@ -21,10 +21,13 @@ class Recalls {
   // Has everything written back, and uses no lease any more. The leaders still count on them, and will ask.
   Task<void> leave_all();
   // During a handover two processes have the session, and a recall may reach either. Only one may answer.
-  void set_answering(bool answers) { answers_ = answers; }
+  void set_answering(bool answers) {
+    answer_while([answers] { return answers; });
+  }
+  void answer_while(std::function<bool()> answers) { answers_ = std::move(answers); }
+  Result<void> check_answering() const;
 
  private:
-  Result<void> check_answering() const;
   Task<Result<net::Reply>> on_recall(net::Request request);
   Task<void> obey_and_catch_up(meta::Recall recall);
   Task<void> obey(meta::Recall recall);
@@ -48,7 +51,7 @@ class Recalls {
   Promises& promises_;
   SharedLeases& shared_;
   InheritedLeases& inherited_;
-  bool answers_ = true;
+  std::function<bool()> answers_ = [] { return true; };
 };
 
 }  // namespace claudefs::client
