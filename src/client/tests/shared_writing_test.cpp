@@ -34,6 +34,10 @@ class LockingKernel final : public KernelCaches {
     unlocked_.notify_all();
     co_return done;
   }
+  void set_paused(bool is_paused) {
+    locked_ = is_paused;
+    unlocked_.notify_all();
+  }
   void store_in_map(HandleId handle, u64 offset, std::string text) {
     mapped_.push_back({handle, offset, text});
   }
@@ -256,6 +260,22 @@ TEST_F(MappedPagesTest, earlier_stores_of_another_client_do_not_undo_a_write) {
     time_of_write(text);
     EXPECT_EQ(content(0).substr(0, 4), text + "m");
   }
+}
+
+TEST_F(MappedPagesTest, stores_during_a_failed_handover_do_not_undo_a_write) {
+  map_and_store(a, kernels[0], files[0].handle, 0, 1);
+  ASSERT_TRUE(cluster.run(a, a.fs->prepare_handover()));
+  map_and_store(a, kernels[0], files[0].handle, 0, kPages);
+  kernels[0].set_paused(true);
+  ASSERT_TRUE(cluster.run(a, a.fs->hand_over()));
+  runtime::Scope resuming(a.node.executor());
+  resuming.spawn([](SharedCluster::Client* at, LockingKernel* kernel) -> Task<void> {
+    co_await at->node.executor().sleep(500ms);
+    at->fs->take_back();
+    kernel->set_paused(false);
+  }(&a, &kernels[0]));
+  EXPECT_GT(time_of_write("one"), 400ms);
+  EXPECT_EQ(content(0).substr(0, 4), "onem");
 }
 
 TEST_F(MappedPagesTest, two_writebacks_that_wait_for_each_other_delay_only_one_write) {

@@ -87,7 +87,9 @@ Task<Result<void>> FileSystem::prepare_handover() {
   for (const auto& [inode, file] : state_->files.all())
     if (file->writers != 0 && state_->kernel.files().may_have_pages(inode)) writable.push_back(inode);
   co_await state_->kernel.write_back_mappings(std::move(writable));
-  co_return co_await flush_all().result();  // so that programs wait for little
+  // So that programs wait for little, and not at all if the cluster is down.
+  co_await state_->purge_guard.tell_untold();
+  co_return co_await flush_all().result();
 }
 
 Task<Result<Handover>> FileSystem::hand_over() {
@@ -98,6 +100,8 @@ Task<Result<Handover>> FileSystem::hand_over() {
     state.kernel.set_paused(false);
     co_return fail(stopped.error());
   }
+  for (const auto& [inode, file] : state.files.all())
+    if (file->has_mapped_writes) state.kernel.await_in_pause(inode);
   Handover out;
   out.session = state.session.id();
   out.last_request = state.session.last_request();

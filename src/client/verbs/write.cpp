@@ -18,6 +18,7 @@ struct WriteNeeds {
   meta::ByteRange range;
   bool past_cache = false;
   std::optional<WritePattern> pattern;  // none: the write cannot use a range lease
+  bool may_use_lease = true;
 };
 
 Task<Result<bool>> take_range(State* state, FilePtr file, WriteNeeds needs) {
@@ -34,7 +35,7 @@ Task<Result<bool>> take_range(State* state, FilePtr file, WriteNeeds needs) {
 
 Task<Result<Turn>> take_turn(State* state, FilePtr file, WriteNeeds needs) {
   Turn turn;
-  if (!needs.pattern || !state->range_leases.should_use(*file))
+  if (needs.may_use_lease && (!needs.pattern || !state->range_leases.should_use(*file)))
     turn.use = co_await state->write_leases.get(file->id());
   if (!turn.use.is_held() && needs.pattern) turn.by_range = co_await take_range(state, file, needs);
   KernelFiles& kernel = state->kernel.files();
@@ -96,6 +97,9 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
     kernel.note_gap(file->id(), offset, state.files.visible(*file).size);
   WriteNeeds needs{{offset, data.size()}, past_cache, {}};
   // A recall may be waiting for the pages of a mapping, so these must not wait for a lease.
+  needs.may_use_lease = !mapped || !state.kernel.is_inherited(file->id()) ||
+                        state.leases.granted(file->id()) != LeaseMode::none;
+  file->has_mapped_writes |= mapped;
   file->range_lease.useful = !append && !mapped && meta::is_within_a_file(needs.range);
   if (file->range_lease.useful) {
     found->pattern.note(needs.range);

@@ -77,6 +77,7 @@ struct OpenFile {
   bool was_locked = false;       // or given a share mode; then only the main reactor can close its handles
   // Made here, under a write lease that nobody has recalled since: no other client has it open.
   bool only_ours = false;
+  bool has_mapped_writes = false;  // so a program probably keeps storing to a mapping
   // Until then we answer that the file has no capability. The kernel asks for it before each write.
   runtime::Instant no_capability_until{};
 

@@ -258,7 +258,8 @@ Task<void> KernelTrust::forget_content_within(InodeId inode, runtime::Duration l
   common_.scope.spawn(forget_content_then_set(inode, done));
   const runtime::Instant began = common_.env.now();
   for (bool has_writebacks = false; !*done;) {
-    runtime::Instant until = is_paused_ ? runtime::Instant{} : recall_waits_until(inode);
+    const bool is_blocked = is_paused_ && !awaited_in_pause_.contains(inode);
+    runtime::Instant until = is_blocked ? runtime::Instant{} : recall_waits_until(inode);
     if (CFS_MUTANT(recall_waits_for_writer)) until = runtime::Instant::never();
     has_writebacks |= until != runtime::Instant{} && until != runtime::Instant::never();
     const runtime::Instant end = std::min(began + limit, std::max(began + kKernelHeldUp, until));

@@ -124,8 +124,11 @@ class KernelTrust {
   bool is_paused() const { return is_paused_; }
   void set_paused(bool is_paused) {
     is_paused_ = is_paused;
+    awaited_in_pause_.clear();
     clock_.changed.notify_all();
   }
+  // Its recalls wait although the mount is paused, until either process has written its dirty pages back.
+  void await_in_pause(InodeId mapped) { awaited_in_pause_.insert(mapped); }
 
  private:
   struct Given {
@@ -168,6 +171,7 @@ class KernelTrust {
   std::set<InodeId> inherited_;
   std::optional<runtime::Instant> unlisted_since_;
   bool is_paused_ = false;
+  std::set<InodeId> awaited_in_pause_;
   GivenNames more_names_;
 };
 

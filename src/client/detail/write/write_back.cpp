@@ -250,7 +250,8 @@ Task<Result<void>> WriteBack::flush_once(FilePtr file, FlushMode mode) {
 Task<Result<void>> WriteBack::write_through(HandleId handle, u64 offset, Buffer data, bool append,
                                             bool mapped, CallId call) {
   const FilePtr file = co_await files_.file_of(handle);
-  const KernelTrust::HeldUp waits(kernel_, file->id(), mapped && leases_.is_leaving(file->id()));
+  const bool is_recalled = leases_.is_leaving(file->id()) || kernel_.is_inherited(file->id());
+  const KernelTrust::HeldUp waits(kernel_, file->id(), mapped && is_recalled);
   const ChangeLock lock = co_await lock_for_change(file);
   co_await flush_locked(file);
   CFS_PROBE(client_write_through, "a write waits for its commit: for a quota, or because others write too");
