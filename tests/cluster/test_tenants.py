@@ -68,10 +68,11 @@ def volumes(web: Gateway) -> None:
     command(web, "qos set --volume b1 --p99 10s")
     capped = web.pg.mount_again("capped", volume="a2")
     time.sleep(2)  # clients follow a new cap within about a second
+    more = noise("capped", 6 * MIB)  # so that the burst of about half a second counts for little
     began = time.monotonic()
-    write(f"{capped}/more", content)
+    write(f"{capped}/more", more)
     seconds = time.monotonic() - began
-    check(seconds > 1.5, f"the cap does not hold: 2 MiB took {seconds:.2f} s")
+    check(seconds > 4.5, f"the cap does not hold: 6 MiB took {seconds:.2f} s")
     done = web.command("volume", "delete", "--purge", "a1")
     check(done.code == 0 and mounts["a1"] in done.err and capped not in done.err, f"the warning is {done.err!r}")
     web.pg.umount(mounts["a1"])
