@@ -244,8 +244,8 @@ void KernelTrust::note_stalled_writeback(InodeId inode) {
   const runtime::Instant now = common_.env.now();
   if (stalled_writebacks_.contains(inode, now)) return;
   stalled_writebacks_.note(inode, now);
-  if (now < short_writebacks_until_) return;
-  if (now >= recall_waits_until(inode)) short_writebacks_until_ = now + kStallRemembered;
+  if (now >= short_writebacks_until_ && now >= recall_waits_until(inode))
+    short_writebacks_until_ = now + kStallRemembered;
   log::warn("client",
             "another mount changes a file before its mapped pages are written back: if it writes those pages "
             "too, call msync first",
@@ -257,7 +257,7 @@ Task<void> KernelTrust::forget_content_within(InodeId inode, runtime::Duration l
   const auto done = std::make_shared<bool>(false);
   common_.scope.spawn(forget_content_then_set(inode, done));
   const runtime::Instant began = common_.env.now();
-  for (bool has_writebacks = false; !*done;) {
+  for (bool has_writebacks = awaited_in_pause_.contains(inode); !*done;) {
     const bool is_blocked = is_paused_ && !awaited_in_pause_.contains(inode);
     runtime::Instant until = is_blocked ? runtime::Instant{} : recall_waits_until(inode);
     if (CFS_MUTANT(recall_waits_for_writer)) until = runtime::Instant::never();
