@@ -12,7 +12,8 @@ class Part:
 
 
 # Commits of earlier releases, by the variable in which cluster tests find their executables.
-RELEASES = {"CLAUDEFS_OLDER": "bd36922", "CLAUDEFS_PREVIOUS": "5d779f28", "CLAUDEFS_LATEST": "d545066c"}
+RELEASES = {"CLAUDEFS_OLDER": "bd36922", "CLAUDEFS_PREVIOUS": "5d779f28", "CLAUDEFS_LATEST": "d545066c",
+            "CLAUDEFS_0_4_0": "824a3bf5"}
 LINT_BASELINE = "5d779f28"  # files that are older get no clang-tidy in the gate
 # What each area's scenarios need besides the executable.
 CLUSTER_AREAS: dict[str, list[str]] = {

@@ -25,7 +25,7 @@ std::string_view name_of(DeviceClass device_class);
 
 // Everything that a node stores is of one format; docs/formats/superblock.md lists them. This release reads
 // all from 1 to this one.
-inline constexpr u32 kNewestFormat = 4;
+inline constexpr u32 kNewestFormat = 5;
 
 using DeviceId = std::array<std::byte, 16>;  // random; another one after each formatting
 

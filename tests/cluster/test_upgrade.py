@@ -5,7 +5,7 @@ import os
 from lib import Playground, Skip, call, check, claudefs, clean_environment, must, wait_for
 
 SCENARIO = {"area": "admin", "limit": 360, "gate": True}
-NEWEST = 4
+NEWEST = 5
 
 
 def restart(pg, node, executable):
@@ -81,4 +81,5 @@ def run(context):
     upgrade_from(context.work, "CLAUDEFS_OLDER", 1)
     upgrade_from(context.work, "CLAUDEFS_PREVIOUS", 2)
     upgrade_from(context.work, "CLAUDEFS_LATEST", 3)
-    return "from levels 1 to 3"
+    upgrade_from(context.work, "CLAUDEFS_0_4_0", 4)
+    return "from levels 1 to 4"
