@@ -404,6 +404,7 @@ components:
             copies: {type: array, items: {$ref: "#/components/schemas/Backup"}}
             keep: {type: integer}
             last_error: {type: string}
+            lacks: {type: string, description: What the newest backup may lack; empty if it is complete.}
     Policy:
       type: object
       description: The keys and values of `claudefs volume set`.

@@ -14,7 +14,7 @@ namespace claudefs::data {
 
 struct FsckFinding {
   std::string kind;  // references, lost_chunk, delta_chain, live_bytes, lost_segment, lost_content, object,
-                     // shards, entry, links, directory, quota, pending
+                     // backup, shards, entry, links, directory, quota, pending
   std::string text;  // names the thing
   bool repaired = false;
 };

@@ -28,7 +28,28 @@ struct LogChanges {
   using Reply = Nothing;
   u64 backup = 0;
   u64 base = 0;  // the last finished backup; 0: none
-  static auto fields(auto& self) { return field_list(self.backup, self.base); }
+  Hlc at{};      // from level 5: every replica cuts then, so that any leader can continue the backup
+  static auto fields(auto& self) { return field_list(self.backup, self.base, self.at); }
+};
+inline constexpr u32 kResumedBackupLevel = 5;
+// The newest LogChanges that has a moment, unless it was abandoned. Leaders keep the content that it names.
+std::optional<LogChanges> awaited_backup(const ReadContext& state);
+struct AbandonBackup {  // command of level 5
+  static constexpr u16 kKind = 0x0473;
+  using Reply = Nothing;
+  Hlc at{};
+  static auto fields(auto& self) { return field_list(self.at); }
+};
+
+// Command of level 5. Only its first sender may write the shard's objects under this backup number.
+struct ClaimBackupNumber {
+  static constexpr u16 kKind = 0x0476;
+  struct Reply {
+    bool granted = false;
+    static auto fields(auto& self) { return field_list(self.granted); }
+  };
+  u64 number = 0;
+  static auto fields(auto& self) { return field_list(self.number); }
 };
 
 // Keys of rows in the order in which they were written, each behind its length. Some come more than once.

@@ -66,6 +66,11 @@ class ShardMachine : public raft::StateMachine {
   // first later one; in all shards together that is one moment. Returns false if that has passed.
   using Cut = std::function<void(std::unique_ptr<ShardCut>)>;
   virtual bool cut_at(const CutOrder& /*order*/, Cut /*take*/) { return false; }
+  // Every replica keeps the cut of awaited_backup(), unless cut_at() has asked for it or the replica was
+  // behind. The store keeps old rows for it, so its owner drops it when no leader can need it any more.
+  virtual u64 spare_cut() const { return 0; }   // its number, also before its moment; 0: none
+  virtual void take_spare_cut(Cut /*take*/) {}  // there must be one
+  virtual void drop_spare_cut() {}
   // The owner calls this after Kv::flush(): all up to `index` is durable.
   virtual void note_durable(LogIndex index) = 0;
 

@@ -178,6 +178,8 @@ void BackupGuard::add_alerts(std::vector<cluster::Alert>& alerts) const {
          fmt::format("the newest backup cannot be restored: the object {} is missing or "
                      "damaged. The next backup replaces it; check what deletes objects in the bucket",
                      name_of(parts_.cluster, *found_.damaged))});
+  if (const std::string lacks = copies().lacks; !lacks.empty())
+    alerts.push_back({"backup_incomplete", "the newest backup is incomplete. It may lack " + lacks});
   if (!found_.lacks.empty())
     alerts.push_back(
         {"backup_keys_missing",

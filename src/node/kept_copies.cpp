@@ -80,11 +80,13 @@ Task<Result<void>> remove_copy(CopyStore objects, u64 number, std::vector<u64> o
 }
 
 // Objects of a shard are numbered without a gap, so one that is missing is the end.
-Task<Result<void>> remove_unfinished_copy(CopyStore objects, u64 number, u16 shards) {
-  co_await objects.remove(description_of(number));
-  co_await objects.remove(small_parts_of(number));
-  std::vector<CopyObject> next(shards);
-  for (u16 shard = 0; shard < shards; ++shard) next[shard] = {number, ShardId{shard}, 0};
+Task<Result<void>> remove_unfinished_copy(CopyStore objects, u64 number, u16 shards,
+                                          std::set<CopyObject> kept) {
+  for (const CopyObject& object : {description_of(number), small_parts_of(number)})
+    if (!kept.contains(object)) co_await objects.remove(object);
+  std::vector<CopyObject> next;
+  for (ShardId shard{}; shard.value < shards; ++shard.value)
+    if (!kept.contains({number, shard, 0})) next.push_back({number, shard, 0});
   while (!next.empty()) {
     next = co_await objects.existing(next);
     for (CopyObject& object : next) {

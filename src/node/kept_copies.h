@@ -17,8 +17,9 @@ void expire_backups(CopiesRecord& backups, meta::Hlc now, runtime::Duration keep
 // Deletes the objects that only this copy names. It shares objects with its nearest readable neighbours
 // among `others`. May be called again if it fails.
 runtime::Task<Result<void>> remove_copy(CopyStore objects, u64 number, std::vector<u64> others);
-// Deletes what there is of a copy that was begun and has no description.
-runtime::Task<Result<void>> remove_unfinished_copy(CopyStore objects, u64 number, u16 shards);
+// Deletes what there is of a copy that was begun and has no description, except for `kept`.
+runtime::Task<Result<void>> remove_unfinished_copy(CopyStore objects, u64 number, u16 shards,
+                                                   std::set<CopyObject> kept = {});
 
 const KeptCopy* newest_complete(const std::vector<KeptCopy>& kept);  // or nullptr
 

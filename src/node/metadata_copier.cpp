@@ -3,8 +3,10 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/level.h"
+#include "node/backup_content.h"
 #include "node/backup_guard.h"
 #include "runtime/rounds.h"
 
@@ -20,8 +22,6 @@ constexpr runtime::Duration kFailedWait = 15s;
 constexpr runtime::Duration kAlertFailingAfter = 1min;
 constexpr runtime::Duration kAlertStaleAfter = 5min;
 constexpr u64 kMomentAhead = 3000;  // milliseconds, in which all leaders hear of it
-constexpr runtime::Duration kShardWithin = 1h;
-constexpr runtime::Duration kContentWithin = 10min;
 
 std::vector<Buffer> one_piece(const Buffer& piece) { return std::vector<Buffer>(1, piece); }
 
@@ -32,11 +32,16 @@ std::vector<u64> backup_numbers(const CopiesRecord& copies) {
   return all;
 }
 
-// The first of the backups that were begun since the last finished one.
-u64 first_unfinished(const CopiesRecord& copies) {
+// The first of the backups that were begun since the last finished one. `current` is the latest to be begun.
+u64 first_unfinished(const CopiesRecord& copies, u64 current) {
   const std::vector<u64> finished = backup_numbers(copies);
   const u64 last = finished.empty() ? 0 : std::ranges::max(finished);
-  return (generation_of(last) == generation_of(copies.begun) ? last : copies.begun) + 1;
+  return generation_of(last) == generation_of(current) ? last + 1 : current;
+}
+
+std::optional<MetadataCopy> draft_of(const CopiesRecord& copies) {
+  Result<MetadataCopy> draft = wire::decode<MetadataCopy>(copies.draft);
+  return draft ? std::optional(std::move(*draft)) : std::nullopt;
 }
 
 // Only the operator gives backups up, by naming a new store. What a store answers never does.
@@ -61,6 +66,9 @@ void MetadataCopier::add_to(meta::ShardService& service, const std::shared_ptr<M
   service.add_procedure(AskCopies::kKind, [self](ShardId shard, cluster::RequestId, Buffer) {
     return self->say_copies(shard);
   });
+  service.add_procedure(ReportShardCopies::kKind, [self](ShardId shard, cluster::RequestId, Buffer body) {
+    return self->take_report(shard, std::move(body));
+  });
 }
 
 Task<void> MetadataCopier::lead(ShardId shard) {
@@ -84,6 +92,8 @@ Task<void> MetadataCopier::lead(ShardId shard) {
     if (!known.kept.empty() && !is_due(known.kept.back().at)) continue;
     gathering_ = {};
     const Result<void> done = co_await copy_all(std::move(known)).result();
+    if (const auto draft = draft_of(known_copies(parts_.service.machine(shard)->reader())); draft && !done)
+      failed_cut_ = draft->cut_number();
     error_ = done ? "" : done.error().text;
     failing_since_ = done ? std::nullopt : std::optional(failing_since_.value_or(parts_.env.now()));
     // Copies of much that changes take at most half of the time.
@@ -131,9 +141,8 @@ void MetadataCopier::add_alerts(std::vector<cluster::Alert>& alerts) const {
   if (*age > kAlertStaleAfter)
     alerts.push_back(
         {"backup_stale",
-         fmt::format(
-             "the object store has no complete backup of the last {} minutes: {}", *age / 1min,
-             error_.empty() ? "uploads are behind; `claudefs tier status` shows by how much" : error_)});
+         fmt::format("the object store has no complete backup of the last {} minutes: {}", *age / 1min,
+                     error_.empty() ? "`claudefs tier status` shows what is behind" : error_)});
   else if (failing_since_ && parts_.env.now() - *failing_since_ > kAlertFailingAfter)
     alerts.push_back({"backup_failing", "backups to the object store fail: " + error_});
 }
@@ -155,8 +164,33 @@ Task<Result<void>> MetadataCopier::note(CopiesRecord copies, std::optional<meta:
   co_return Result<void>();
 }
 
+Task<Result<void>> MetadataCopier::note_draft(CopiesRecord* known, MetadataCopy copy) {
+  if (resumes_backups()) known->draft = wire::encode(copy);
+  return note(*known, copy.about.at);
+}
+
+bool MetadataCopier::resumes_backups() const {
+  return meta::level_of(parts_.service.machine(ShardId{0})->reader()) >= meta::kResumedBackupLevel;
+}
+
+std::optional<MetadataCopy> MetadataCopier::draft_to_continue(const CopiesRecord& known) const {
+  std::optional<MetadataCopy> draft = draft_of(known);
+  return draft && draft->cut_number() != failed_cut_ ? draft : std::nullopt;
+}
+
+Task<Result<Buffer>> MetadataCopier::take_report(ShardId shard, Buffer body) {
+  const ReportShardCopies report = co_await wire::decode<ReportShardCopies>(body);
+  co_await parts_.service.barrier(shard);
+  if (const std::shared_ptr<PartCollector> collector = collector_.lock()) collector->note(report);
+  const auto draft = draft_to_continue(known_copies(parts_.service.machine(shard)->reader()));
+  const bool collects = draft && draft->shards.empty() && parts_.store() != nullptr;
+  co_return wire::encode(ReportShardCopies::Reply{collects ? draft->cut_number() : 0});
+}
+
 // The last copy that was begun may be done though the record does not say so, if the leader ended in between.
-Task<Result<CopiesRecord>> MetadataCopier::with_last(CopyStore objects, CopiesRecord known) {
+// Otherwise it is removed, unless the result has its draft.
+Task<Result<CopiesRecord>> MetadataCopier::with_last(CopyStore objects, CopiesRecord known,
+                                                     u64 first_backup) {
   if (known.begun == 0) {
     // A new cluster with the file of a lost one must not write over what is left of that.
     if (!co_await objects.has(backup_list(0))) co_return known;
@@ -167,6 +201,10 @@ Task<Result<CopiesRecord>> MetadataCopier::with_last(CopyStore objects, CopiesRe
   if (!known.kept.empty() && known.kept.back().number == known.begun) co_return known;
   std::optional<CopiesRecord> stored = co_await objects.find_record(generation_of(known.begun));
   if (stored && stored->begun == known.begun) co_return std::move(*stored);
+  const std::optional<MetadataCopy> draft = draft_to_continue(known);
+  if (draft && draft->cut_number() >= first_backup && !CFS_MUTANT(backup_ends_with_coordinator))
+    co_return known;
+  if (!std::exchange(known.draft, {}).empty()) co_await note(known, std::nullopt);  // before its objects go
   co_await remove_unfinished_copy(objects, known.begun, parts_.service.shard_count());
   co_return known;
 }
@@ -184,18 +222,18 @@ Task<Result<void>> MetadataCopier::copy_all(CopiesRecord known) {
   if (store == nullptr) co_return Result<void>();
   const CopyStore objects = objects_in(*store);
   const std::optional<StoreClaim> claim = co_await guard_->confirm_owner();
-  known = co_await with_last(objects, std::move(known));
-  if (claim) abandon_before(known, claim->first_backup);
-  MetadataCopy before = co_await base(objects, known);
-  const u64 unfinished = first_unfinished(known);
-  ++known.begun;
-  co_await note(known, meta::hlc_of(parts_.env.wall_now()));
-  const runtime::Instant began = parts_.env.now();
-  MetadataCopy copy = co_await gather(objects, known.begun, std::move(before));
-  gathering_ = parts_.env.now() - began;
-  // A single node that loses its log must not fall behind the backup, or later increments would not fit it.
-  (void)co_await parts_.service.checkpoint().result();
-  co_await wait_for_content(copy);
+  const u64 first_backup = claim ? claim->first_backup : 0;
+  known = co_await with_last(objects, std::move(known), first_backup);
+  abandon_before(known, first_backup);
+  MetadataCopy copy = draft_of(known).value_or(MetadataCopy{});
+  if (copy.about.number != 0) CFS_PROBE(node_backup_continued, "a new coordinator continues a backup");
+  if (copy.shards.empty()) co_await gather(objects, &known, &copy);
+  known.lacks = co_await wait_for_content(&parts_.service, &copy);
+  co_return co_await publish(objects, store, std::move(known), std::move(copy)).result();
+}
+
+Task<Result<void>> MetadataCopier::publish(CopyStore objects, std::shared_ptr<objects::ObjectStore> store,
+                                           CopiesRecord known, MetadataCopy copy) {
   co_await guard_->confirm_owner();
   co_await objects.put(description_of(known.begun), one_piece(wire::encode(copy)));
   if (place_.lock() != store) {  // some nodes may still have written to the previous store
@@ -203,6 +241,8 @@ Task<Result<void>> MetadataCopier::copy_all(CopiesRecord known) {
       co_return fail(Errc::corrupt, "a part of the new backup is not in the store");
     place_ = store;
   }
+  const u64 unfinished = first_unfinished(known, copy.cut_number());
+  known.draft = {};
   known.kept.push_back(copy.about);
   const runtime::Duration stay = keep(parts_.service.machine(ShardId{0})->reader());
   known.keep_seconds = meta::seconds_to_keep_copies(parts_.service.machine(ShardId{0})->reader());
@@ -211,16 +251,18 @@ Task<Result<void>> MetadataCopier::copy_all(CopiesRecord known) {
   CFS_PROBE(node_metadata_copied, "all metadata are in the object store as they were at one moment");
   guard_->note_backup(copy);
   co_await note(known, std::nullopt);
-  const Result<void> removed = co_await remove_late_uploads(objects, unfinished, known.begun).result();
+  const Result<void> removed = co_await remove_late_uploads(objects, unfinished, std::move(copy)).result();
   co_await drop(objects, std::move(known));
   co_return removed;
 }
 
-// Uploads of failed backups may have arrived after with_last() removed the others.
-Task<Result<void>> MetadataCopier::remove_late_uploads(CopyStore objects, u64 first, u64 end) {
+// Uploads of failed backups may have arrived after with_last() removed the others. And where `copy` had a
+// second writer, only one of them counts.
+Task<Result<void>> MetadataCopier::remove_late_uploads(CopyStore objects, u64 first, MetadataCopy copy) {
+  const u64 end = copy.about.number + (copy.cut_number() == copy.about.number ? 0 : 1);
   for (u64 number = first; number < end; ++number) {
     co_await guard_->confirm_owner();
-    co_await remove_unfinished_copy(objects, number, parts_.service.shard_count());
+    co_await remove_unfinished_copy(objects, number, parts_.service.shard_count(), objects_of(copy));
   }
   co_return Result<void>();
 }
@@ -236,67 +278,52 @@ Task<Result<void>> MetadataCopier::drop(CopyStore objects, CopiesRecord known) {
   co_return co_await note(known, std::nullopt).result();  // content that only they needed may go now
 }
 
-Task<Result<MetadataCopy>> MetadataCopier::gather(CopyStore objects, u64 number, MetadataCopy before) {
-  const u16 count = parts_.service.shard_count();
-  before.shards.resize(count);
-  MetadataCopy copy;
-  copy.about.number = number;
-  copy.about.at = meta::hlc_after(meta::hlc_of(parts_.env.wall_now()), kMomentAhead);
-  std::vector<Task<Result<meta::Nothing>>> begins;
-  for (u16 shard = 0; shard < count; ++shard)
-    begins.push_back(parts_.service.call_op(
-        ShardId{shard},
-        BeginShardCopy{number, copy.about.at, before.about.number, std::move(before.shards[shard])}));
-  for (const auto& begun : co_await runtime::join_all(parts_.env.executor(), std::move(begins)))
-    if (!begun) co_return fail(begun.error());
+Task<Result<u64>> MetadataCopier::renumber(CopiesRecord* known, MetadataCopy* copy) {
+  copy->cut = copy->cut_number();
+  copy->about.number = ++known->begun;
+  co_await note_draft(known, *copy);
+  co_return copy->about.number;
+}
+
+// Has all shards written. Begins a backup, unless `copy` is a draft. Both arguments outlive the call.
+Task<Result<void>> MetadataCopier::gather(CopyStore objects, CopiesRecord* known, MetadataCopy* copy) {
+  MetadataCopy before = co_await base(objects, *known);
+  const bool is_new = copy->about.number == 0;
+  if (is_new) {
+    copy->about.number = ++known->begun;
+    copy->about.at = meta::hlc_after(meta::hlc_of(parts_.env.wall_now()), kMomentAhead);
+    co_await note_draft(known, *copy);
+  }
+  const runtime::Instant began = parts_.env.now();
+  before.shards.resize(parts_.service.shard_count());
+  std::vector<BeginShardCopy> orders;
+  orders.reserve(before.shards.size());
+  for (ShardCopy& shard : before.shards)
+    orders.push_back({copy->cut_number(), copy->about.at, before.cut_number(), std::move(shard)});
+  PartCollector::NextNumber next_number;
+  if (!known->draft.empty()) next_number = [this, known, copy] { return renumber(known, copy); };
+  const auto collector =
+      std::make_shared<PartCollector>(parts_.service, std::move(orders), std::move(next_number));
+  collector_ = collector;
+  if (is_new) co_await collector->begin();
   std::vector<meta::ShardLinks> links;
   std::vector<Buffer> small;
-  for (u16 shard = 0; shard < count; ++shard) {
-    ShardCopyReply reply = co_await wait_for(ShardId{shard}, number);
-    for (const CopyPart& part : reply.copy.parts) copy.about.bytes += part.bytes;
-    copy.shards.push_back(std::move(reply.copy));
+  for (ShardCopyReply& reply : co_await collector->collect()) {
+    const ShardId shard{static_cast<u16>(links.size())};
+    for (const CopyPart& part : reply.copy.parts) copy->about.bytes += part.bytes;
+    if (CopyPart& last = reply.copy.parts.back(); last.objects == 0 && last.copy >= copy->cut_number())
+      last.copy = copy->about.number;  // this names the object of small parts
+    copy->shards.push_back(std::move(reply.copy));
     links.push_back(std::move(reply.links));
-    if (!reply.pieces.empty())
-      small.push_back(wire::encode(SmallPart{ShardId{shard}, std::move(reply.pieces)}));
+    if (!reply.pieces.empty()) small.push_back(wire::encode(SmallPart{shard, std::move(reply.pieces)}));
   }
   if (!meta::are_of_one_moment(links))
     co_return fail(Errc::conflict, "the nodes' clocks differ too much for a copy of one moment");
-  if (!small.empty()) co_await objects.put(small_parts_of(number), std::move(small));
-  co_return copy;
-}
-
-Task<Result<ShardCopyReply>> MetadataCopier::wait_for(ShardId shard, u64 number) {
-  for (const runtime::Instant end = parts_.env.now() + kShardWithin; parts_.env.now() < end;) {
-    ShardCopyReply reply = co_await parts_.service.call_op(shard, AskShardCopy{number});
-    if (reply.done) co_return reply;
-    co_await parts_.env.executor().sleep(500ms);
-  }
-  co_return fail(Errc::timed_out, fmt::format("shard {} takes too long", shard));
-}
-
-// The copy counts when the content that it names is in the store as well. If that takes too long, an older
-// state of everything would be worse than a newer one that lacks something, so it is listed as incomplete.
-Task<Result<void>> MetadataCopier::wait_for_content(MetadataCopy& copy) {
-  const runtime::Instant end = parts_.env.now() + kContentWithin;
-  meta::Hlc stamp{};  // objects that were begun later have nothing that the copy names
-  std::vector<ShardId> left;
-  for (u16 shard = 0; shard < copy.shards.size(); ++shard) left.push_back(ShardId{shard});
-  while (!left.empty() && parts_.env.now() < end) {
-    std::vector<Task<Result<CopiedContentReply>>> asked;
-    for (const ShardId shard : left)
-      asked.push_back(parts_.service.call_op(shard, AskCopiedContent{copy.about.at}));
-    const auto answers = co_await runtime::join_all(parts_.env.executor(), std::move(asked));
-    std::vector<ShardId> still;
-    for (std::size_t i = 0; i < left.size(); ++i) {
-      if (!answers[i] && answers[i].error().code == Errc::conflict) co_return fail(answers[i].error());
-      if (answers[i]) copy.shards[left[i].value].last_object = answers[i]->last_object;
-      if (answers[i]) stamp = std::max(stamp, answers[i]->stamp);
-      if (!answers[i] || !answers[i]->stored) still.push_back(left[i]);
-    }
-    left = std::move(still);
-    if (!left.empty()) co_await parts_.env.executor().sleep(1s);
-  }
-  copy.about.complete = left.empty() ? stamp : meta::Hlc{~u64{0}};
+  if (!small.empty()) co_await objects.put(small_parts_of(copy->about.number), std::move(small));
+  gathering_ = parts_.env.now() - began;
+  // A single node that loses its log must not fall behind the backup, or later increments would not fit it.
+  (void)co_await parts_.service.checkpoint().result();
+  if (!known->draft.empty()) co_await note_draft(known, *copy);
   co_return Result<void>();
 }
 

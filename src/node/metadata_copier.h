@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "node/kept_copies.h"
+#include "node/part_collector.h"
 #include "node/shard_copier.h"
 
 namespace claudefs::node {
@@ -16,9 +17,10 @@ struct AskCopiesReply {
   CopiesRecord copies;
   u64 keep = 0;       // seconds
   std::string error;  // why the last try failed; empty: it did not, or there was none
-  // A nested struct cannot grow, so this has only the record's fields of format 2.
+  // A nested struct cannot grow, so this lists the record's fields that commands need.
   static auto fields(auto& self) {
-    return field_list(self.copies.begun, self.copies.kept, self.copies.going, self.keep, self.error);
+    return field_list(self.copies.begun, self.copies.kept, self.copies.going, self.keep, self.error,
+                      self.copies.lacks);
   }
 };
 struct AskCopies {
@@ -57,19 +59,26 @@ class MetadataCopier {
   }
 
   runtime::Task<Result<void>> note(CopiesRecord copies, std::optional<meta::Hlc> begins);
-  runtime::Task<Result<CopiesRecord>> with_last(CopyStore objects, CopiesRecord known);
+  runtime::Task<Result<CopiesRecord>> with_last(CopyStore objects, CopiesRecord known, u64 first_backup);
   runtime::Task<Result<void>> copy_all(CopiesRecord known);
-  runtime::Task<Result<void>> remove_late_uploads(CopyStore objects, u64 first, u64 end);
+  runtime::Task<Result<void>> publish(CopyStore objects, std::shared_ptr<objects::ObjectStore> store,
+                                      CopiesRecord known, MetadataCopy copy);
+  runtime::Task<Result<void>> remove_late_uploads(CopyStore objects, u64 first, MetadataCopy copy);
   runtime::Task<Result<void>> drop(CopyStore objects, CopiesRecord known);
   runtime::Task<Result<MetadataCopy>> base(CopyStore objects, CopiesRecord known);
-  runtime::Task<Result<MetadataCopy>> gather(CopyStore objects, u64 number, MetadataCopy before);
-  runtime::Task<Result<ShardCopyReply>> wait_for(ShardId shard, u64 number);
-  runtime::Task<Result<void>> wait_for_content(MetadataCopy& copy);
+  runtime::Task<Result<void>> note_draft(CopiesRecord* known, MetadataCopy copy);
+  runtime::Task<Result<u64>> renumber(CopiesRecord* known, MetadataCopy* copy);
+  runtime::Task<Result<void>> gather(CopyStore objects, CopiesRecord* known, MetadataCopy* copy);
+  runtime::Task<Result<Buffer>> take_report(ShardId shard, Buffer body);
+  bool resumes_backups() const;
+  std::optional<MetadataCopy> draft_to_continue(const CopiesRecord& known) const;
 
   const CopierParts parts_;
   const CopyPace pace_;
   const std::shared_ptr<BackupGuard> guard_;
   std::weak_ptr<objects::ObjectStore> place_;  // of the last copy that this leader has made
+  std::weak_ptr<PartCollector> collector_;
+  u64 failed_cut_ = 0;  // this leader does not continue that draft
   std::string error_;
   std::optional<runtime::Instant> failing_since_;
   runtime::Instant store_since_{};  // since when this leader has a store

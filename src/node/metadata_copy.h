@@ -42,7 +42,11 @@ struct KeptCopy {
 struct MetadataCopy {
   KeptCopy about;
   std::vector<ShardCopy> shards;
-  static auto fields(auto& self) { return field_list(self.about, self.shards); }
+  // The number with which it was begun, and under which shards know its cut. 0: `about.number`. It takes a
+  // later one whenever it needs a second writer for a shard.
+  u64 cut = 0;
+  u64 cut_number() const { return cut != 0 ? cut : about.number; }
+  static auto fields(auto& self) { return field_list(self.about, self.shards, self.cut); }
 };
 struct CopiesRecord {           // also a row of shard 0
   u64 begun = 0;                // number of the last one that was begun
@@ -51,9 +55,12 @@ struct CopiesRecord {           // also a row of shard 0
   u64 restored_from = 0;        // the backup of the last restore
   meta::Hlc restored_at{};
   std::optional<u64> keep_seconds{};  // the newest setting, which an older backup must not undo
+  // From level 5, the MetadataCopy in progress, for the next coordinator. It has shards once all are written.
+  Buffer draft{};
+  std::string lacks{};  // what the newest one may lack, if it is incomplete
   static auto fields(auto& self) {
     return field_list(self.begun, self.kept, self.going, self.restored_from, self.restored_at,
-                      self.keep_seconds);
+                      self.keep_seconds, self.draft, self.lacks);
   }
 };
 struct SmallPart {

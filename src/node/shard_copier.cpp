@@ -12,6 +12,7 @@
 #include "node/part_writer.h"
 #include "runtime/compute.h"
 #include "runtime/reactors.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::node {
 
@@ -21,6 +22,7 @@ using runtime::Task;
 namespace {
 
 constexpr runtime::Duration kCutWithin = 20s;
+constexpr runtime::Duration kCutKeptUnasked = 10min;  // while shard 0 does not answer
 constexpr std::size_t kShardsAtOnce = 2;
 constexpr i64 kMostAhead = 5;  // seconds, of the moment that is chosen
 constexpr std::size_t kKeysAtOnce = 500;
@@ -109,7 +111,16 @@ void read_keys_ahead(const meta::ReadContext& state, const std::vector<std::stri
 }  // namespace
 
 struct ShardCopier::Job {
-  explicit Job(runtime::Executor& executor) : cut(executor) {}
+  Job(runtime::Executor& executor, BeginShardCopy given) : order(std::move(given)), cut(executor) {}
+  u64 name() const { return order.name != 0 ? order.name : order.copy; }
+  static meta::ShardMachine::Cut receiver_of(std::shared_ptr<Job> job) {
+    return [job = std::move(job)](std::unique_ptr<meta::ShardCut> rows) {
+      if (job->outcome) return;  // given up, and nobody would let go of the rows that a snapshot keeps
+      job->rows = std::move(rows);
+      job->cut.set();
+    };
+  }
+
   BeginShardCopy order;
   runtime::Event cut;
   std::unique_ptr<meta::ShardCut> rows;
@@ -120,6 +131,7 @@ struct ShardCopier::Job {
 ShardCopier::ShardCopier(CopierParts parts, const runtime::NamedSemaphores& of_node)
     : parts_(std::move(parts)), permits_(of_node.get("backup", kShardsAtOnce)) {
   scope_.emplace(parts_.env.executor());
+  scope_->spawn(report_until_stopped());
 }
 
 void ShardCopier::add_to(meta::ShardService& service, const std::shared_ptr<ShardCopier>& self) {
@@ -134,35 +146,107 @@ void ShardCopier::add_to(meta::ShardService& service, const std::shared_ptr<Shar
   add(AskCopiedContent::kKind, &ShardCopier::say_content);
 }
 
+bool ShardCopier::has_job(ShardId shard, u64 copy) const {
+  const auto known = jobs_.find(shard);
+  return known != jobs_.end() && known->second->order.copy == copy;
+}
+
+bool ShardCopier::resumes_backups(ShardId shard) const {
+  const meta::ShardMachine* machine = parts_.service.machine(shard);
+  return machine != nullptr && meta::level_of(machine->reader()) >= meta::kResumedBackupLevel;
+}
+
+void ShardCopier::start(ShardId shard, const JobPtr& job) {
+  jobs_[shard] = job;
+  scope_->spawn(copy(shard, job));
+}
+
 Task<Result<Buffer>> ShardCopier::begin(ShardId shard, Buffer body) {
   BeginShardCopy order = co_await wire::decode<BeginShardCopy>(body);
-  if (meta::level_of(parts_.service.machine(shard)->reader()) >= meta::LogChanges::kLevel)
-    co_await parts_.service.propose_op(shard, meta::LogChanges{order.copy, order.since});
-  const auto known = jobs_.find(shard);
-  if (known != jobs_.end() && known->second->order.copy == order.copy)
+  if (order.name != 0) {
+    co_await resume(shard, std::move(order));
     co_return wire::encode(meta::Nothing{});
+  }
+  const meta::ReadContext& state = parts_.service.machine(shard)->reader();
+  // An earlier leader may have got the same request, and be writing under this number.
+  const bool is_begun = meta::awaited_backup(state).value_or(meta::LogChanges{}).backup == order.copy;
+  if (!is_begun && meta::level_of(state) >= meta::LogChanges::kLevel) {
+    const meta::LogChanges op{order.copy, order.since, resumes_backups(shard) ? order.at : meta::Hlc{}};
+    co_await parts_.service.propose_op(shard, op);
+  }
+  if (is_begun || has_job(shard, order.copy)) co_return wire::encode(meta::Nothing{});
   if (!scope_) co_return fail(Errc::unavailable, "this node stops");
-  const auto job = std::make_shared<Job>(parts_.env.executor());
-  job->order = std::move(order);
+  const auto job = std::make_shared<Job>(parts_.env.executor(), std::move(order));
   meta::ShardMachine& machine = *parts_.service.machine(shard);
-  const bool armed = machine.cut_at({job->order.at, job->order.copy, job->order.since}, [job](auto rows) {
-    if (job->outcome) return;  // given up, and nobody would let go of the rows that a snapshot keeps
-    job->rows = std::move(rows);
-    job->cut.set();
-  });
-  if (!armed) co_return fail(too_late(shard, machine.last_hlc(), parts_.env.wall_now()));
-  jobs_[shard] = job;
+  if (!machine.cut_at({job->order.at, job->order.copy, job->order.since}, Job::receiver_of(job)))
+    co_return fail(too_late(shard, machine.last_hlc(), parts_.env.wall_now()));
   if (parts_.store_soon) parts_.store_soon(shard, job->order.at);
-  scope_->spawn(copy(shard, job));
+  start(shard, job);
   co_return wire::encode(meta::Nothing{});
+}
+
+Task<Result<void>> ShardCopier::resume(ShardId shard, BeginShardCopy order) {
+  const auto claim = co_await parts_.service.propose_op(shard, meta::ClaimBackupNumber{order.name});
+  if (!claim.granted || has_job(shard, order.copy)) co_return Result<void>();
+  meta::ShardMachine* const machine = parts_.service.machine(shard);
+  if (!scope_ || machine == nullptr || machine->spare_cut() != order.copy)
+    co_return fail(
+        Errc::not_found,
+        fmt::format("shard {} has a new leader that was down or behind at the backup's moment", shard));
+  const auto job = std::make_shared<Job>(parts_.env.executor(), std::move(order));
+  machine->take_spare_cut(Job::receiver_of(job));
+  start(shard, job);
+  co_return Result<void>();
+}
+
+// The coordinator can reach only leaders. So former ones tell it of their parts, and learn when to let go.
+Task<void> ShardCopier::report_parts() {
+  ReportShardCopies report;
+  std::map<ShardId, u64> held;
+  for (ShardId shard{}; shard.value < parts_.service.shard_count(); ++shard.value)
+    if (const meta::ShardMachine* machine = parts_.service.machine(shard);
+        machine && machine->spare_cut() != 0)
+      held[shard] = machine->spare_cut();
+  std::map<ShardId, JobPtr> unled;
+  for (const auto& [shard, job] : jobs_)
+    if (!parts_.service.leads(shard) && resumes_backups(shard) && !CFS_MUTANT(backup_ends_with_leadership)) {
+      unled[shard] = job;
+      report.copy = std::max(report.copy, job->order.copy);
+    }
+  for (const auto& [shard, job] : unled)
+    if (job->order.copy == report.copy && job->outcome.value_or(Result<void>()))
+      report.parts[shard] = wire::encode(job->reply.done ? job->reply : ShardCopyReply());
+  if (held.empty() && unled.empty()) {
+    answered_at_ = parts_.env.now();
+    co_return;
+  }
+  const auto reply = co_await parts_.service.call_op(ShardId{0}, std::move(report)).result();
+  if (reply) answered_at_ = parts_.env.now();
+  if (!reply && parts_.env.now() - answered_at_ < kCutKeptUnasked) co_return;
+  const u64 needed = reply ? reply->collecting : 0;
+  for (const auto& [shard, number] : held)
+    if (meta::ShardMachine* machine = parts_.service.machine(shard);
+        number != needed && machine != nullptr && machine->spare_cut() == number)
+      machine->drop_spare_cut();
+  for (const auto& [shard, job] : unled)
+    if (job->order.copy != needed && has_job(shard, job->order.copy)) jobs_.erase(shard);
+}
+
+Task<void> ShardCopier::report_until_stopped() {
+  answered_at_ = parts_.env.now();
+  for (;;) {
+    co_await runtime::sleep_until_round(parts_.env.executor(), kReportPartsEvery);
+    co_await report_parts();
+  }
 }
 
 Task<Result<Buffer>> ShardCopier::answer(ShardId shard, Buffer body) {
   const AskShardCopy op = co_await wire::decode<AskShardCopy>(body);
-  const auto known = jobs_.find(shard);
-  if (known == jobs_.end() || known->second->order.copy != op.copy)
+  if (!has_job(shard, op.copy) && resumes_backups(shard))
+    co_return wire::encode(ShardCopyReply{.has_no_writer = true});
+  if (!has_job(shard, op.copy))
     co_return fail(Errc::conflict, fmt::format("shard {} has another leader now", shard));
-  const Job& job = *known->second;
+  const Job& job = *jobs_.at(shard);
   // The outcome is final. With a retryable code, the router would ask for a minute and then hide the cause.
   if (job.outcome && !*job.outcome && is_retryable(job.outcome->error().code))
     co_return fail(Errc::io_error, job.outcome->error().text);
@@ -178,8 +262,9 @@ Task<Result<Buffer>> ShardCopier::say_content(ShardId shard, Buffer body) {
   const data::AskBackupContent::Reply content = co_await parts_.service.call_op(shard, request);
   const meta::ShardMachine* machine = parts_.service.machine(shard);
   if (machine == nullptr) co_return fail(Errc::unavailable, "the shard has moved away");
-  co_return wire::encode(CopiedContentReply{
-      content.stored, meta::count_of(machine->reader(), data::kObjectCounter), machine->last_hlc()});
+  co_return wire::encode(CopiedContentReply{content.stored,
+                                            meta::count_of(machine->reader(), data::kObjectCounter),
+                                            machine->last_hlc(), content.gaps});
 }
 
 Task<void> ShardCopier::copy(ShardId shard, JobPtr job) {
@@ -187,7 +272,7 @@ Task<void> ShardCopier::copy(ShardId shard, JobPtr job) {
   while (!job->cut.is_set() && parts_.env.now() < end) {
     // Once the moment has passed, any command is later.
     if (meta::hlc_of(parts_.env.wall_now()) > job->order.at)
-      (void)co_await parts_.service.propose_op(shard, meta::Tick()).result();
+      (void)co_await parts_.service.call_op(shard, meta::Tick()).result();
     if (!job->cut.is_set()) co_await parts_.env.executor().sleep(100ms);
   }
   if (!job->cut.is_set()) {
@@ -241,11 +326,12 @@ void ShardCopier::remember_keys(ShardId shard, const ShardCopy& before, u64 copy
   }
 }
 
-// After a change of the leader, the coordinator never gets this job's result. Such jobs must end early: they
-// would delay the next backup's, which makes further changes during that backup more likely.
+// A job whose result the coordinator will never get must end early, or it would delay the next backup. Below
+// level 5, that is so after any change of the leader.
 Result<void> ShardCopier::check_wanted(ShardId shard, const JobPtr& job) const {
   if (CFS_MUTANT(node_continues_abandoned_backup) && parts_.service.machine(shard) != nullptr) return {};
-  if (parts_.service.leads(shard) && jobs_.at(shard) == job) return {};
+  const bool is_heard = parts_.service.leads(shard) || resumes_backups(shard);
+  if (is_heard && jobs_.contains(shard) && jobs_.at(shard) == job) return {};
   CFS_PROBE(node_backup_abandoned, "a leader stops writing a backup that cannot be finished");
   return fail(Errc::conflict, fmt::format("shard {} has changed its leader", shard));
 }
@@ -295,11 +381,11 @@ Task<Result<void>> ShardCopier::write(ShardId shard, JobPtr job) {
   const CopyStore objects(parts_.env, *store, parts_.cluster, parts_.secret);
   if (written && parts.size() >= kPartsMost) co_await take_for_merge(objects, shard, &parts, &changed);
   const bool adds = written && may_add_to(job->reply.copy);
-  PartWriter out(objects, shard, job->order.copy);
+  PartWriter out(objects, shard, job->name());
   if (adds) {
     CFS_PROBE(node_shard_changes_copied, "a copy has only what changed in a shard");
     std::vector<std::string_view> keys = co_await sort_keys(parts_.env, changed);
-    remember_keys(shard, job->order.before, job->order.copy, keys);
+    remember_keys(shard, job->order.before, job->name(), keys);
     co_await write_changes(shard, job, std::move(keys), &out);
   } else {
     parts.clear();

@@ -38,7 +38,8 @@ class SimulatedStore {
   void go_out(runtime::Duration time);                                         // it answers nobody
   void refuse_all(runtime::Duration time);  // it takes nobody's credentials
   void heal();
-  std::string_view state() const;  // in a word
+  void load(std::map<std::string, Buffer> objects) { objects_ = std::move(objects); }  // of another store
+  std::string_view state() const;                                                      // in a word
 
   const std::map<std::string, Buffer>& objects() const { return objects_; }
   const std::set<std::string>& lost() const { return lost_; }  // it had confirmed them

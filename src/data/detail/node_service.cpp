@@ -277,7 +277,8 @@ void add_leader_work(const NodeService::Parts& parts, const CorePtr& core) {
     add_task(parts.service, core, &Core::blob_rewriter);
     add_task(parts.service, core, &Core::warmer);
     add_task(parts.service, core, &Core::flash_keeper);
-    serve_backup_requests(parts.service, {core, core->cold, core->uploader, core->blob_checker});
+    serve_backup_requests(parts.service,
+                          {core, core->background, core->cold, core->uploader, core->blob_checker});
   }
   add_procedure(parts.service, core, StorageSummary::kKind, summarize);
   add_procedure(parts.service, core, SpaceOutlook::kKind, report_outlook);

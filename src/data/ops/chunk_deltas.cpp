@@ -2,8 +2,10 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
+#include "data/detail/tier/required.h"
 #include "data/ops/ops.h"
 #include "meta/image_ids.h"
+#include "meta/level.h"
 #include "meta/tier_policy.h"
 
 namespace claudefs::data {
@@ -27,8 +29,7 @@ void drop_to_zero(ApplyContext& context, const codec::ChunkHash& hash, ChunkReco
   effects.totals.zero_bytes += record.location.length;
 }
 
-// A volume whose content goes to the store relies on a chunk that another one keeps back for now. The other
-// chunks of that segment go there as well: that costs room, and no promise.
+// Below level 5: a volume whose content goes to the store relies on a chunk that another one keeps back.
 void share(ApplyContext& context, ChunkRecord& record, VolumeId volume, IndexEffects& effects) {
   if (volume == record.volume || volume == VolumeId{} ||
       meta::tier_policy_of(context, record.volume).use != meta::TierUse::tiered ||
@@ -39,7 +40,15 @@ void share(ApplyContext& context, ChunkRecord& record, VolumeId volume, IndexEff
   record.volume = volume;  // of the same domain
 }
 
-void add(ApplyContext& context, const ChunkDeltas::Delta& delta, VolumeId volume, IndexEffects& effects) {
+struct Referrer {
+  VolumeId volume{};
+  bool tracks_uploads = false;  // the level allows ChunkRecord::upload
+  bool is_backed_up = false;    // the volume has tier=cache
+};
+
+void add(ApplyContext& context, const ChunkDeltas::Delta& delta, const Referrer& referrer,
+         IndexEffects& effects) {
+  const auto [volume, tracks_uploads, is_backed_up] = referrer;
   std::optional<ChunkRecord> record = context.load<ChunkRecord>(chunk_key(delta.hash));
   if (!record) {
     if (delta.location.segment == SegmentId{}) {
@@ -50,13 +59,17 @@ void add(ApplyContext& context, const ChunkDeltas::Delta& delta, VolumeId volume
     record->location = delta.location;
     record->chunk_length = delta.chunk_length;
     record->volume = volume;
+    if (tracks_uploads) record->upload = Upload::optional;
     effects.live_bytes[delta.location.segment] += delta.location.length;
     effects.totals.chunks += 1;
     effects.added.push_back(delta.hash);
     context.put(place_key(delta.location.segment, delta.location.offset),
                 std::string(as_text(delta.hash.bytes)));
   }
-  share(context, *record, volume, effects);
+  if (!tracks_uploads)
+    share(context, *record, volume, effects);
+  else if (is_backed_up)
+    require_chunk(context, *record, effects);
   if (!CFS_MUTANT(data_reference_not_counted) || record->references == 0)
     record->references += static_cast<u64>(delta.references);
   take_reference(context, delta.hash, *record, effects);
@@ -85,8 +98,12 @@ void subtract(ApplyContext& context, const ChunkDeltas::Delta& delta, IndexEffec
 
 Result<meta::Nothing> apply_chunk_deltas(ApplyContext& context, const ChunkDeltas& op) {
   IndexEffects effects;
+  const Referrer referrer{meta::owning_volume(op.volume),
+                          meta::level_of(context) >= meta::kRequiredContentLevel,
+                          meta::tier_policy_of(context, op.volume).use == meta::TierUse::cache &&
+                              !CFS_MUTANT(backup_reference_requires_nothing)};
   for (const ChunkDeltas::Delta& delta : op.deltas) {
-    if (delta.references > 0) add(context, delta, meta::owning_volume(op.volume), effects);
+    if (delta.references > 0) add(context, delta, referrer, effects);
     if (delta.references < 0) subtract(context, delta, effects);
   }
   effects.emit(context);

@@ -34,6 +34,8 @@ Result<ReduceChunksReply> apply_reduce_chunks(meta::ApplyContext& context, const
     if (form.base && !CFS_MUTANT(data_base_not_counted)) ++effects.bases[*form.base];
     if (form.base) effects.volume = record->volume;  // what is written together is kept alike
     if (form.base) want_of_base(context, form.hash, *form.base);
+    if (form.base && record->upload == Upload::required && !CFS_MUTANT(backup_base_not_required))
+      effects.required_bases.push_back(*form.base);
     effects.totals.saved_bytes += saved;
     reply.deltas += form.base ? 1 : 0;
     reply.saved_bytes += saved;

@@ -4,6 +4,7 @@
 #include "data/detail/index/wanted.h"
 #include "data/detail/keys/records.h"
 #include "data/detail/tier/records.h"
+#include "data/detail/tier/required.h"
 #include "data/node_service.h"
 #include "data/ops/ops.h"
 #include "data/read_trace.h"
@@ -23,6 +24,7 @@ void register_data(meta::OperationTable& table) {
   register_audit(table);
   register_key_epochs(table);
   register_hooks(table);
+  register_required(table);
   table.command<SegmentDelta>(apply_segment_delta);
   table.command<RemoveSegments>(apply_remove_segments);
   table.query<ChunksIn>(read_chunks_in);

@@ -1,4 +1,5 @@
 #include "base/log.h"
+#include "data/detail/tier/required.h"
 #include "data/ops/ops.h"
 
 namespace claudefs::data {
@@ -22,6 +23,7 @@ Result<meta::Nothing> apply_segment_delta(meta::ApplyContext& context, const Seg
   }
   record->changed = context.hlc();
   put_segment(context, *record);
+  if (op.required) require_segment(context, *record);
   return meta::Nothing{};
 }
 

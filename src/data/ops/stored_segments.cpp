@@ -3,6 +3,7 @@
 
 #include "base/mutant.h"
 #include "data/detail/tier/records.h"
+#include "data/detail/tier/required.h"
 #include "data/ops/ops.h"
 #include "data/restore.h"
 #include "meta/level.h"
@@ -102,8 +103,9 @@ Result<meta::Nothing> apply_lose_blob(meta::ApplyContext& context, const LoseBlo
   for (const SegmentId segment : op.segments) {
     const auto place = context.load<StoredPlace>(stored_key(segment));
     const auto record = context.load<SegmentRecord>(segment_key(segment));
-    if (place && place->blob == op.blob && record && record->state == SegmentState::sealed)
-      forget_stored(context, segment);
+    if (!place || place->blob != op.blob || !record || record->state != SegmentState::sealed) continue;
+    forget_stored(context, segment);
+    if (meta::level_of(context) >= meta::kRequiredContentLevel) require_segment(context, *record);
   }
   return meta::Nothing{};
 }

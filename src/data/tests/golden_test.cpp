@@ -10,6 +10,7 @@
 #include "data/detail/keys/records.h"
 #include "data/detail/space/reclaimer.h"
 #include "data/detail/tier/records.h"
+#include "data/detail/tier/required.h"
 #include "data/messages.h"
 #include "data/operations.h"
 #include "data/read_trace.h"
@@ -40,6 +41,7 @@ TEST(Golden, RowsOfIndexAndSegments) {
   ROW(HookRecord);
   ROW(BlobRecord);
   ROW(StoredPlace);
+  ROW(RequiredRecord);
   ROW(SegmentIndexHead);
   ROW(PlacementGroup);
   ROW(GroupSums);
@@ -90,6 +92,8 @@ TEST(Golden, OperationsAndMessagesOfTheDataPlane) {
   OPERATION(SegmentsReduced);
   OPERATION(ReclaimChunks);
   OPERATION(WantSegments);
+  OPERATION(RequireSegments);
+  OPERATION(FindUnrequired);
   OPERATION(RemoveSegments);
   OPERATION(AuditChunks);
   OPERATION(AuditSegments);

@@ -64,6 +64,7 @@ std::string newest_copy_text(const node::AskCopiesReply& copies, u64 now) {
                                  : "newest copy of the metadata: " +
                                        span_text(now - std::min(now, unix_seconds(kept.back().at))) + " old";
   if (!kept.empty() && !kept.back().is_complete()) out += ", incomplete";
+  if (!copies.copies.lacks.empty()) out += ": it may lack " + copies.copies.lacks;
   if (!copies.error.empty()) out += "; the last try failed: " + copies.error;
   return out + "\n";
 }
@@ -79,6 +80,7 @@ std::string copies_text(const node::AskCopiesReply& copies, u64 now) {
                       format_size(copy.bytes) + (copy.is_complete() ? "" : " (incomplete)")});
     out = format_table(rows);
   }
+  if (!copies.copies.lacks.empty()) out += fmt::format("The newest may lack {}.\n", copies.copies.lacks);
   if (copies.keep != 0) out += fmt::format("Copies are kept for {}.\n", span_text(copies.keep));
   if (!copies.error.empty()) out += fmt::format("The last try failed: {}\n", copies.error);
   return out;
@@ -91,7 +93,8 @@ nlohmann::json copies_json(const node::AskCopiesReply& copies) {
                     {"seconds", unix_seconds(copy.at)},
                     {"bytes", copy.bytes},
                     {"complete", copy.is_complete()}});
-  return {{"copies", list}, {"keep", copies.keep}, {"last_error", copies.error}};
+  return {
+      {"copies", list}, {"keep", copies.keep}, {"last_error", copies.error}, {"lacks", copies.copies.lacks}};
 }
 
 }  // namespace claudefs::manage

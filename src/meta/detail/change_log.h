@@ -11,6 +11,7 @@ namespace claudefs::meta {
 
 // In the shard: the newest LogChanges.
 inline std::string log_changes_key() { return Key(Table::machine).text("B").take(); }
+inline std::string awaited_backup_key() { return Key(Table::machine).text("W").take(); }
 std::string change_log_head_key(ShardId shard);
 std::string change_log_row_key(ShardId shard, u64 row);
 

@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/commands.h"
+#include "meta/detail/change_log.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/restoring.h"
 #include "meta/feed/log.h"
@@ -36,6 +37,7 @@ class Execution::Context final : public ApplyContext {
     run_.head_.may_have_feed |=
         history::table_of(key) == Table::feed || history::table_of(key) == Table::replica;
     run_.effect_.stores_retention |= history::table_of(key) == Table::retention;
+    run_.effect_.announces_backup |= history::table_of(key) == Table::machine && key == awaited_backup_key();
     run_.overlay_.put(std::move(key), std::move(value));
   }
   void remove(std::string key) override { run_.overlay_.remove(std::move(key)); }

@@ -25,6 +25,7 @@ struct BatchEffect {
   bool emitted = false;
   bool emitted_urgent = false;
   bool stores_retention = false;
+  bool announces_backup = false;
 };
 
 class Execution {

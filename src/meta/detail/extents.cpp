@@ -9,6 +9,7 @@
 #include "meta/detail/records.h"
 #include "meta/detail/region_queue.h"
 #include "meta/redundancy.h"
+#include "meta/required_content.h"
 
 namespace claudefs::meta {
 namespace {
@@ -97,8 +98,13 @@ void add_reference(std::map<codec::ChunkHash, ChunkDeltas::Delta>& deltas, const
 void emit_deltas(ApplyContext& context, const std::map<codec::ChunkHash, ChunkDeltas::Delta>& deltas,
                  VolumeId volume) {
   std::map<ShardId, ChunkDeltas> messages;
-  for (const auto& [hash, delta] : deltas)
+  std::vector<codec::ChunkHash> rearranged;
+  for (const auto& [hash, delta] : deltas) {
     if (delta.references != 0) messages[shard_of_chunk(hash, context.shard_count())].deltas.push_back(delta);
+    if (delta.references <= 0) rearranged.push_back(hash);
+  }
+  if (!rearranged.empty() && volume != VolumeId{} && is_being_scanned(context, volume))
+    require_chunks(context, rearranged);
   for (auto& [shard, message] : messages) {
     message.volume = volume;
     context.emit(shard, message);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/detail/restoring.h"
 #include "meta/detail/shard_cut.h"
@@ -52,11 +53,28 @@ runtime::Task<void> Machine::prepare(const std::vector<raft::Committed>& entries
 }
 
 std::vector<Buffer> Machine::apply(const std::vector<raft::Committed>& entries) {
-  return cut_ ? apply_around_cut(entries) : apply_all(entries);
+  std::vector<Buffer> replies = cut_ ? apply_around_cut(entries) : apply_all(entries);
+  if (const std::optional<CutOrder> order = std::exchange(announced_, std::nullopt))
+    if (!CFS_MUTANT(backup_followers_do_not_cut) && cut_at(*order, nullptr)) spare_.number = order->number;
+  return replies;
+}
+
+void Machine::take_spare_cut(Cut take) {
+  CFS_CHECK(spare_.number != 0);
+  if (std::unique_ptr<ShardCut> rows = std::exchange(spare_, {}).rows)
+    take(std::move(rows));
+  else
+    cut_->second = std::move(take);
+}
+
+void Machine::drop_spare_cut() {
+  if (cut_ && !cut_->second) cut_.reset();
+  spare_ = {};
 }
 
 bool Machine::cut_at(const CutOrder& order, Cut take) {
   if (head_.hlc >= order.at) return false;
+  drop_spare_cut();
   cut_.emplace(order, std::move(take));
   return true;
 }
@@ -80,10 +98,14 @@ std::vector<Buffer> Machine::apply_around_cut(Entries entries) {
   std::vector<Buffer> replies = apply_all(entries.first(before));
   if (before == entries.size()) return replies;
   const auto [order, take] = *std::exchange(cut_, std::nullopt);
-  WrittenKeys& written = stored_.written();
-  std::unique_ptr<ShardCut> cut = make_shard_cut(stored_, head_.applied.index, written.since(order.since));
-  written.begin(order.number, order.since);
-  take(std::move(cut));
+  if (take) {
+    WrittenKeys& written = stored_.written();
+    std::unique_ptr<ShardCut> cut = make_shard_cut(stored_, head_.applied.index, written.since(order.since));
+    written.begin(order.number, order.since);
+    take(std::move(cut));
+  } else {
+    spare_.rows = make_shard_cut(stored_, head_.applied.index, std::nullopt);
+  }
   std::ranges::move(apply_all(entries.subspan(before)), std::back_inserter(replies));
   return replies;
 }
@@ -99,6 +121,8 @@ std::vector<Buffer> Machine::apply_all(Entries entries) {
   if (const Result<void> written = stored_.write(effect->rows); !written)
     state_unusable(stored_.shard(), written.error());
   head_ = effect->head;
+  if (const auto backup = effect->announces_backup ? awaited_backup(stored_) : std::nullopt)
+    announced_ = CutOrder{backup->at, backup->backup, backup->base};
   if (effect->emitted && outbox_listener_) outbox_listener_(effect->emitted_urgent);
   return std::move(effect->replies);
 }

@@ -52,6 +52,9 @@ class Machine final : public ShardMachine {
   const ReadContext& reader() const override { return stored_; }
   void note_durable(LogIndex index) override { durable_ = std::max(durable_, index); }
   bool cut_at(const CutOrder& order, Cut take) override;
+  u64 spare_cut() const override { return spare_.number; }
+  void take_spare_cut(Cut take) override;
+  void drop_spare_cut() override;
 
  private:
   using Entries = std::span<const raft::Committed>;
@@ -70,8 +73,13 @@ class Machine final : public ShardMachine {
   std::shared_ptr<const OperationTable> workers_table_;  // a copy, because a worker may outlive the node
   const std::shared_ptr<char> readers_ = std::make_shared<char>();  // each warm() holds a copy
   bool preparing_ = false;
-  std::optional<BatchEffect> prepared_;  // of the entries that follow `head_`
-  std::optional<std::pair<CutOrder, Cut>> cut_;
+  std::optional<BatchEffect> prepared_;          // of the entries that follow `head_`
+  std::optional<std::pair<CutOrder, Cut>> cut_;  // without a function, it becomes the spare cut
+  struct {
+    u64 number = 0;
+    std::unique_ptr<ShardCut> rows;  // from its moment on
+  } spare_;
+  std::optional<CutOrder> announced_;  // by the batch that is being applied
   std::function<void(bool, Term)> leadership_listener_;
   std::function<void(bool)> outbox_listener_;
   std::function<void()> retention_listener_;

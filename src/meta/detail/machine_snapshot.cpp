@@ -112,6 +112,8 @@ Result<void> Machine::load() {
 Result<void> Machine::drop_state() {
   CFS_CHECK(!preparing_);
   prepared_.reset();
+  drop_spare_cut();
+  cut_.reset();  // the snapshot may be from after its moment
   head_.applied = {};
   durable_ = {};
   head_.hlc = {};

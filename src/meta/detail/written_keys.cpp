@@ -10,7 +10,7 @@ namespace claudefs::meta {
 // Rows that no new cluster takes from a copy (meta/ops/restore.cpp), and that change all the time: where the
 // replica stands, and which copies there are.
 bool is_left_out_of_backups(std::string_view key) {
-  constexpr std::string_view kLeftOut = "ahBC";
+  constexpr std::string_view kLeftOut = "ahBCW";
   return key.size() == 2 && key[0] == static_cast<char>(Table::machine) && kLeftOut.contains(key[1]);
 }
 

@@ -18,12 +18,13 @@ namespace {
 constexpr std::size_t kRemovedAtOnce = 10'000;
 
 const std::string kCopiesRow = Key(Table::machine).text("C").take();
+const std::string kClaimedRow = Key(Table::machine).text("N").take();
 const std::string kKeepRow = Key(Table::machine).text("K").take();
 
 // The replica's own rows, which nodes the new cluster has, and which copies there are now.
 bool stays(std::string_view key) {
   return key == applied_key() || key == hlc_key() || key == nodes_key() || key == restoring_key() ||
-         key == kCopiesRow || key == log_changes_key();
+         key == kCopiesRow || key == log_changes_key() || key == awaited_backup_key();
 }
 
 bool has_files(const ReadContext& context) {
@@ -55,9 +56,20 @@ Result<Nothing> apply_keep_copies(ApplyContext& context, const KeepCopies& op) {
 }
 // ChangeLog acts on the write of this row. A repeated request may come after the cut, and must start nothing.
 Result<Nothing> apply_log_changes(ApplyContext& context, const LogChanges& op) {
-  if (op.backup > context.load<LogChanges>(log_changes_key()).value_or(LogChanges{}).backup)
-    context.store(log_changes_key(), op);
+  if (op.backup <= context.load<LogChanges>(log_changes_key()).value_or(LogChanges{}).backup)
+    return Nothing{};
+  context.store(log_changes_key(), op);
+  if (op.at > context.hlc()) context.store(awaited_backup_key(), op);
   return Nothing{};
+}
+Result<Nothing> apply_abandon_backup(ApplyContext& context, const AbandonBackup& op) {
+  if (awaited_backup(context).value_or(LogChanges{}).at == op.at) context.remove(awaited_backup_key());
+  return Nothing{};
+}
+Result<ClaimBackupNumber::Reply> apply_claim_number(ApplyContext& context, const ClaimBackupNumber& op) {
+  const bool granted = op.number > context.load<NumberRecord>(kClaimedRow).value_or(NumberRecord{}).value;
+  if (granted) context.store(kClaimedRow, NumberRecord{op.number});
+  return ClaimBackupNumber::Reply{granted};
 }
 Result<Nothing> apply_tick(ApplyContext&, const Tick&) { return Nothing{}; }
 
@@ -103,6 +115,10 @@ std::optional<NoteCopies> noted_copies(const ReadContext& context) {
   return context.load<NoteCopies>(kCopiesRow);
 }
 
+std::optional<LogChanges> awaited_backup(const ReadContext& state) {
+  return state.load<LogChanges>(awaited_backup_key());
+}
+
 std::optional<u64> seconds_to_keep_copies(const ReadContext& context) {
   const std::optional<KeepCopies> row = context.load<KeepCopies>(kKeepRow);
   return row ? std::optional(row->seconds) : std::nullopt;
@@ -119,6 +135,10 @@ void register_restore(OperationTable& table) {
   table.command<KeepCopies>(apply_keep_copies, claims_nothing, {.procedure = propose_if_known<KeepCopies>});
   table.command<LogChanges>(apply_log_changes, claims_nothing,
                             {.procedure = propose_if_known<LogChanges, LogChanges::kLevel>});
+  table.command<AbandonBackup>(apply_abandon_backup, claims_nothing,
+                               {.procedure = propose_if_known<AbandonBackup, kResumedBackupLevel>});
+  table.command<ClaimBackupNumber>(apply_claim_number, claims_nothing,
+                                   {.procedure = propose_if_known<ClaimBackupNumber, kResumedBackupLevel>});
   table.command<Tick>(apply_tick, claims_nothing);
   table.command<BeginRestore>(apply_begin_restore, claims_nothing);
   table.command<PutRows>(apply_put_rows, claims_nothing);

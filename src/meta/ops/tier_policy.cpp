@@ -15,6 +15,7 @@
 #include "meta/image_ids.h"
 #include "meta/ops/ops.h"
 #include "meta/ops/propose_if_known.h"
+#include "meta/required_content.h"
 #include "meta/session_volume.h"
 
 namespace claudefs::meta {
@@ -54,6 +55,7 @@ Result<ReadTierPoliciesReply> read_tier_policies(const ReadContext& context, con
 }
 
 Result<Nothing> apply_tell_tier_policy(ApplyContext& context, const TellTierPolicy& op) {
+  note_tier_change(context, op.volume, op.policy.use);
   context.store(policy_key(op.volume), op.policy);
   return Nothing{};
 }
@@ -71,7 +73,7 @@ Result<Nothing> apply_set_tier_policy(ApplyContext& context, const SetTierPolicy
     return fail(Errc::not_permitted,
                 "a volume that shares its content with a clone, a source or a tenant cannot change to or "
                 "from tier=off; copy the files to a new volume");
-  context.store(policy_key(volume->id), op.policy);
+  TRY(apply_tell_tier_policy(context, {volume->id, op.policy}));
   for (u16 shard = 1; shard < context.shard_count(); ++shard)
     context.emit(ShardId{shard}, TellTierPolicy{volume->id, op.policy});
   return Nothing{};

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "data/backup.h"
+#include "meta/required_content.h"
 #include "node/backup_guard.h"
 #include "node/metadata_copier.h"
 #include "node/tests/objects.h"
@@ -73,6 +74,13 @@ TEST(Golden, CopiesOfMetadata) {
   lines.check_with_reply<BeginShardCopy>("BeginShardCopy");
   lines.check_with_reply<AskShardCopy>("AskShardCopy");
   lines.check_with_reply<AskCopiedContent>("AskCopiedContent");
+  lines.check_with_reply<ReportShardCopies>("ReportShardCopies");
+  lines.check<meta::AbandonBackup>("AbandonBackup");
+  lines.check_with_reply<meta::ClaimBackupNumber>("ClaimBackupNumber");
+  lines.check<meta::RequireChunks>("RequireChunks");
+  lines.check<meta::ContentScan>("ContentScan");
+  lines.check<meta::ContinueContentScan>("ContinueContentScan");
+  lines.check_with_reply<meta::ListRequiredChunks>("ListRequiredChunks");
   lines.check_with_reply<AskCopies>("AskCopies");
   lines.check_with_reply<VerifyBackup>("VerifyBackup");
   lines.check_with_reply<data::AskBackupContent>("AskBackupContent");

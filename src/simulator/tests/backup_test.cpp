@@ -10,6 +10,7 @@
 #include "simulator/backup_writer.h"
 #include "simulator/detail/image_kv.h"
 #include "simulator/lost_cluster.h"
+#include "simulator/tests/file_rig.h"
 
 namespace claudefs::simulator {
 namespace backup_test {
@@ -17,7 +18,7 @@ namespace backup_test {
 using namespace std::chrono_literals;
 
 struct BackedUp {
-  explicit BackedUp(u64 seed, u32 servers, double evict_above = 0.8)
+  explicit BackedUp(u64 seed, u32 servers, double evict_above = 0.8, u32 level = store::kNewestFormat)
       : cluster({.seed = seed,
                  .servers = servers,
                  .clients = 0,
@@ -25,8 +26,19 @@ struct BackedUp {
                  .clock_skew_max = 200ms,
                  .tier = data::TierPace{.store_after = 5s, .evict_above = evict_above}}) {
     log::set_sink([](log::Level, std::string_view) {});
-    for (const auto& server : cluster.servers()) cluster.start_server(*server);
+    for (const auto& server : cluster.servers()) {
+      server->reads = level;
+      cluster.start_server(*server);
+    }
     world.run_for(30s);
+  }
+  void pass_on_leadership(ShardId shard) {
+    for (const auto& server : cluster.servers()) {
+      if (!server->serves() || !server->leads(shard)) continue;
+      const NodeId next{static_cast<u16>(server->node->options().self.value % 3 + 1)};
+      (void)sim::run(world, *server->machine, server->node->raft().transfer_leadership(shard, next));
+      return;
+    }
   }
   node::Node& first() { return *cluster.servers().front()->node; }
   bool alerts(std::string_view kind) {
@@ -93,9 +105,101 @@ TEST(Backup, StaysIncrementalThroughElectionsAndRestarts) {
   for (int n = 0; n < 36; ++n) EXPECT_TRUE(rows.contains(fmt::format("<{}>", n))) << n;
 }
 
-// Each new leader of shard 0 begins a backup, and an upload takes longer than a leader stays.
+// An upload takes longer than a leader stays.
+struct SlowBackup : ::testing::Test, BackedUp {
+  SlowBackup() : BackedUp(1, 3) {}
+  template <class Op>
+  typename Op::Reply call(Op op) {
+    Server& server = **std::ranges::find_if(cluster.servers(), [](const auto& one) { return one->serves(); });
+    return sim::run(world, *server.machine, server.node->service().call_op(ShardId{0}, std::move(op)))
+        ->value();
+  }
+  node::CopiesRecord copies() { return call(node::AskCopies()).copies; }
+  // Returns the moment of the next backup, a little after it has passed.
+  meta::Hlc begin() {
+    for (const u64 begun = copies().begun; copies().begun == begun;) world.run_for(1s);
+    world.run_for(5s);
+    return meta::awaited_backup(cluster.machine(*cluster.servers().front(), ShardId{0})->reader()).value().at;
+  }
+  meta::Hlc begin_with_many_rows() {
+    for (const u64 last = copies().kept.back().number; copies().kept.back().number == last;)
+      world.run_for(100ms);
+    for (int n = 0; n < 1500; ++n) call(meta::Create{meta::kRootInode, fmt::format("<{}>", n)});
+    cluster.store()->set_bandwidth(200);
+    return begin();
+  }
+  void expect_completed(meta::Hlc at) {
+    for (int seconds = 0; seconds < 600 && copies().kept.back().at < at; ++seconds) world.run_for(1s);
+    EXPECT_EQ(copies().kept.back().at, at);
+    EXPECT_TRUE(copies().kept.back().is_complete());
+    cluster.store()->set_bandwidth(200'000'000);
+  }
+  void expect_all_rows() {
+    ASSERT_TRUE(lose_all_now(cluster));
+    EXPECT_EQ(call(meta::GetAttributes{meta::kRootInode}).inode.size, 1500u);
+  }
+};
+
+TEST_F(SlowBackup, ItsWritersGoOnThroughElections) {
+  const meta::Hlc at = begin_with_many_rows();
+  const u64 number = copies().begun;
+  for (int change = 0; change < 12; ++change) {
+    pass_on_leadership(ShardId{0});
+    world.run_for(8s);
+    ASSERT_LT(copies().kept.back().at, at);
+  }
+  EXPECT_EQ(copies().begun, number) << "it has needed a second writer";
+  expect_completed(at);
+  expect_all_rows();
+}
+
+TEST_F(SlowBackup, ANewLeaderWritesThePartOfADeadOne) {
+  const meta::Hlc at = begin_with_many_rows();
+  Server& leader =
+      **std::ranges::find_if(cluster.servers(), [](const auto& one) { return one->leads(ShardId{0}); });
+  cluster.crash_server(leader);
+  world.run_for(30s);
+  ASSERT_LT(copies().kept.back().at, at);
+  cluster.start_server(leader);
+  expect_completed(at);
+  world.run_for(2min);  // later backups build on it
+  expect_all_rows();
+}
+
+TEST_F(SlowBackup, WaitsForItsContentThroughARestartOfAllNodes) {
+  cluster.store()->set_bandwidth(5'000);
+  BackupWriter writer(cluster, "checkpoint", true);
+  world.run_for(15s);
+  const meta::Hlc at = begin();
+  world.run_for(10s);
+  writer.crash();
+  ASSERT_LT(copies().kept.back().at, at);
+  for (const auto& server : cluster.servers()) cluster.restart_server(*server);
+  ASSERT_TRUE(world.run_until([&] { return cluster.all_serve(); }, 1min));
+  expect_completed(at);
+  ASSERT_EQ(lose_all_now(cluster).value(), at);
+  writer.check(at, [](const std::string& why) { ADD_FAILURE() << why; });
+}
+
+TEST(Backup, EvictedDataIsUnavailableButNotDamagedWhileTheStoreRefusesTheKey) {
+  FileRig rig({.seed = 1,
+               .servers = 1,
+               .clients = 0,
+               .shards = 2,
+               .tier = data::TierPace{.store_after = 5s, .evict_above = 0}});
+  const Buffer content = noise_for("cold", 100_KiB);
+  rig.write("cold", content);
+  rig.world.run_for(2min);
+  rig.mount(meta::kDefaultVolumeName);
+  const runtime::Instant refused = rig.world.now();
+  rig.cluster.store()->refuse_all(20s);
+  EXPECT_TRUE(rig.read("cold") == content);
+  EXPECT_GE(rig.world.now() - refused, 20s);
+}
+
+// Below level 5 each new leader of shard 0 begins a backup, and an upload takes longer than a leader stays.
 TEST(Backup, AbandonedOnesLeaveNeitherWorkNorObjects) {
-  BackedUp rig(1, 3);
+  BackedUp rig(1, 3, 0.8, 4);
   const auto call = [&](auto op) {
     return sim::run(rig.world, *rig.cluster.servers().front()->machine,
                     rig.first().service().call_op(ShardId{0}, std::move(op)))
@@ -105,12 +209,7 @@ TEST(Backup, AbandonedOnesLeaveNeitherWorkNorObjects) {
   rig.cluster.store()->set_bandwidth(200);
   for (int n = 0; n < 1500; ++n) ASSERT_TRUE(call(meta::Create{meta::kRootInode, fmt::format("<{}>", n)}));
   for (int change = 0; change < 60; ++change) {
-    for (const auto& server : rig.cluster.servers()) {
-      if (!server->node->service().leads(ShardId{0})) continue;
-      const NodeId next{static_cast<u16>(server->node->options().self.value % 3 + 1)};
-      (void)sim::run(rig.world, *server->machine, server->node->raft().transfer_leadership(ShardId{0}, next));
-      break;
-    }
+    rig.pass_on_leadership(ShardId{0});
     rig.world.run_for(8s);
   }
   const u64 begun = call(node::AskCopies()).value().copies.begun;

@@ -5,16 +5,46 @@
 #include "base/mutant.h"
 #include "codec/chunk_frame.h"
 #include "data/detail/index/promises.h"
+#include "data/detail/index/segment_index.h"
 #include "data/detail/index/wanted.h"
 #include "data/detail/tier/flash_rules.h"
+#include "data/detail/tier/required.h"
 #include "data/residence.h"
+#include "meta/level.h"
 #include "meta/session_volume.h"
+#include "meta/warming.h"
 
 namespace claudefs::data {
 
 constexpr std::size_t kSegmentsABatch = 64;
 // Until then the leaders of pinned files have seen that their content has moved (flash_keeper.cpp).
 constexpr runtime::Duration kPinnedMeanwhile = std::chrono::hours(3);
+
+constexpr std::size_t kRewrittenAwaitingUpload = 2 * kBlobSegmentsMost;  // for each shard and volume
+
+static KeptAs::InStore in_store_of(const meta::ReadContext& state, const SegmentRecord& segment,
+                                   VolumeId apart) {
+  using enum KeptAs::InStore;
+  if (meta::level_of(state) < meta::kRequiredContentLevel || CFS_MUTANT(backup_rewrite_forgets_archive) ||
+      CFS_MUTANT(backup_move_forgets_requirement) ||
+      meta::tier_policy_of(state, apart).use == meta::TierUse::off)
+    return by_policy;
+  if (segment.state == SegmentState::away) return evicted;
+  return apart != VolumeId{} && (state.get(stored_key(segment.id)) || is_required(state, segment))
+             ? required
+             : by_policy;
+}
+
+runtime::Task<bool> waits_for_uploads(Background* background, ShardId shard, KeptAs kept) {
+  if (kept.in_store != KeptAs::InStore::evicted) co_return false;
+  const std::string queue = queue_prefix(SegmentQueue::required, kept.apart.value);
+  co_await background->warm(shard, meta::reads_of_scan(queue, kRewrittenAwaitingUpload));
+  std::size_t waiting = 0;
+  if (const meta::ReadContext* state = background->state(shard))
+    state->scan(queue, queue,
+                [&](std::string_view, std::string_view) { return ++waiting < kRewrittenAwaitingUpload; });
+  co_return waiting == kRewrittenAwaitingUpload;
+}
 
 static bool is_kept_on_flash(const meta::ReadContext& state, SegmentId segment, Hlc now) {
   return state.load<KeptRecord>(kept_key(segment)).value_or(KeptRecord{}).until > now;
@@ -29,6 +59,7 @@ std::vector<SegmentBatch> into_batches(const meta::ReadContext* state, std::vect
     if (state != nullptr) {
       kept.apart = kept_apart_for(*state, segment);
       kept.pinned = is_kept_on_flash(*state, segment.id, now);
+      kept.in_store = in_store_of(*state, segment, kept.apart);
     }
     groups[kept].push_back(std::move(segment));
   }
@@ -86,6 +117,10 @@ runtime::Task<Result<PackedChunks>> ChunkPacker::write(DirectWriter& writer, std
     seal.segments.push_back(written.sealed);
     seal.segments.back().reduced = reduced;
     co_await background_.router.call(shard_of(written.sealed.id), std::move(seal));
+    if (kept.in_store != KeptAs::InStore::by_policy) {
+      RequireSegments required{{written.sealed.id}, kept.in_store == KeptAs::InStore::evicted};
+      co_await background_.router.call(shard_of(written.sealed.id), std::move(required));
+    }
     if (kept.pinned && !CFS_MUTANT(data_move_forgets_pin))
       co_await keep_segments(background_.env, background_.router, {written.sealed.id},
                              later(background_.wall(), kPinnedMeanwhile));

@@ -10,9 +10,11 @@ inline constexpr u64 kBatchBytes = 2 * u64{kSegmentMax};
 
 // What content must have in common to come into one segment.
 struct KeptAs {
+  enum class InStore : u8 { by_policy, required, evicted };
   Redundancy wanted;
   VolumeId apart{};     // the volume, if it has a say in what goes to the object store
   bool pinned = false;  // it is not to leave flash now
+  InStore in_store = InStore::by_policy;
   auto operator<=>(const KeptAs&) const = default;
 };
 struct SegmentBatch {
@@ -26,6 +28,9 @@ std::vector<SegmentBatch> into_batches(const meta::ReadContext* state, std::vect
 
 // The batch may have waited for its turn, and a file with content in it may be pinned since.
 void look_for_pins(const meta::ReadContext* state, SegmentBatch& batch, Hlc now);
+
+// Evicted content passes through flash when it moves. True if the uploads have to catch up first.
+runtime::Task<bool> waits_for_uploads(Background* background, ShardId shard, KeptAs kept);
 
 struct PackedChunks {
   std::vector<Location> places;  // in the order of the request

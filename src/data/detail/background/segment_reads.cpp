@@ -1,6 +1,7 @@
 #include "data/detail/background/segment_reads.h"
 
 #include "data/detail/index/segment_index.h"
+#include "data/detail/tier/required.h"
 #include "meta/session_volume.h"
 #include "meta/tier_policy.h"
 
@@ -10,8 +11,9 @@ void read_segment_rows(const meta::ReadContext& state, SegmentId segment) {
   const auto record = state.load<SegmentRecord>(segment_key(segment));
   if (!record) return;
   (void)wanted_of(state, segment);
-  for (const auto key : {encrypted_segment_key, stored_key, kept_key}) (void)state.get(key(segment));
-  (void)meta::tier_policy_of(state, meta::volume_of(record->owner));
+  for (const auto key : {encrypted_segment_key, stored_key, kept_key, required_key})
+    (void)state.get(key(segment));
+  (void)is_required(state, *record);
 }
 
 meta::ShardMachine::Reads reads_of_segments(std::vector<SegmentId> segments) {
@@ -42,7 +44,9 @@ void read_open_segments(const meta::ReadContext& state, std::size_t count) {
 }
 
 void read_volume_rows(const meta::ReadContext& state) {
-  for (const auto& [volume, sums] : load_volume_sums(state)) (void)meta::tier_policy_of(state, volume);
+  for (const auto& [volume, sums] : load_volume_sums(state))
+    if (meta::tier_policy_of(state, volume).use == meta::TierUse::tiered)
+      (void)meta::last_cached_at(state, volume);
 }
 
 void read_blob_rows(const meta::ReadContext& state, BlobId blob) {

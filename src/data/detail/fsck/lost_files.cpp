@@ -191,6 +191,15 @@ Task<Result<bool>> is_unreadable(FsckRun& run, SegmentRecord record, u32 offset,
       now.records[0].state == record.state&& now.records[0].generation == record.generation;
 }
 
+Task<Result<std::vector<std::string>>> find_paths(FsckRun* run, std::set<InodeId> files) {
+  std::vector<std::string> paths;
+  if (files.empty()) co_return paths;
+  const Ways ways = co_await find_ways(*run, files);
+  for (const auto& [inode, step] : ways.up)
+    if (files.contains(inode)) paths.push_back(path_of(ways, step));
+  co_return paths;
+}
+
 Task<Result<void>> check_lost_files(FsckRun& run) {
   if (run.lost.empty() && run.damaged.empty() && run.lost_chunks.empty() && run.absent_chunks.empty())
     co_return Result<void>();

@@ -49,6 +49,7 @@ Task<Result<FsckReport>> fsck(runtime::Env& env, net::Client& client, cluster::R
   co_await check_references(run);
   co_await check_segments(run);
   co_await check_lost_files(run);
+  co_await check_backups(&run);
   co_await check_quota(run);
   co_await check_pending(run);
   co_return std::move(run.report);

@@ -42,10 +42,14 @@ struct FsckRun {
 // True if the range is surely lost: its holders answer, and the segment has not moved since `record`.
 runtime::Task<Result<bool>> is_unreadable(FsckRun& run, SegmentRecord record, u32 offset, u32 length);
 
+// Every "volume/directory/file" that names one of these.
+runtime::Task<Result<std::vector<std::string>>> find_paths(FsckRun* run, std::set<InodeId> files);
+
 // The parts of a run. Each adds to run.report. Errors: a shard does not answer.
 runtime::Task<Result<void>> check_references(FsckRun& run);
 runtime::Task<Result<void>> check_segments(FsckRun& run);
 runtime::Task<Result<void>> check_lost_files(FsckRun& run);  // after check_segments()
+runtime::Task<Result<void>> check_backups(FsckRun* run);
 runtime::Task<Result<void>> check_names(FsckRun& run);
 runtime::Task<Result<void>> check_quota(FsckRun& run);
 runtime::Task<Result<void>> check_pending(FsckRun& run);

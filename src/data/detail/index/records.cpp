@@ -8,6 +8,7 @@
 #include "data/detail/index/segment_index.h"
 #include "data/detail/index/wanted.h"
 #include "data/detail/tier/records.h"
+#include "data/detail/tier/required.h"
 #include "meta/level.h"
 #include "meta/operations.h"
 
@@ -91,6 +92,7 @@ void put_segment(meta::ApplyContext& context, const SegmentRecord& record) {
   const auto before = context.load<SegmentRecord>(segment_key(record.id));
   SegmentChange change(context, record.id);
   context.store(segment_key(record.id), record);
+  if (record.state == SegmentState::away) forget_required(context, record.id);
   change.commit();
   mark(open_segment_key(record.id), before && before->state == SegmentState::open,
        record.state == SegmentState::open);
@@ -101,6 +103,7 @@ std::string encrypted_segment_key(SegmentId segment) { return "e" + big_endian(s
 void remove_segment(meta::ApplyContext& context, SegmentId segment) {
   SegmentChange change(context, segment);
   context.remove(segment_key(segment));
+  forget_required(context, segment);
   change.commit();
   context.remove(open_segment_key(segment));
   context.remove(dead_segment_key(segment));
@@ -123,7 +126,11 @@ void add_to_totals(meta::ApplyContext& context, const TotalsDelta& delta) {
 
 void IndexEffects::emit(meta::ApplyContext& context) const {
   for (const auto& [segment, bytes] : live_bytes)
-    context.emit(shard_of(segment), SegmentDelta{segment, bytes});
+    context.emit(shard_of(segment), SegmentDelta{segment, bytes, required.contains(segment)});
+  std::map<ShardId, RequireSegments> others;
+  for (const SegmentId segment : required)
+    if (!live_bytes.contains(segment)) others[shard_of(segment)].segments.push_back(segment);
+  for (const auto& [shard, op] : others) context.emit(shard, op);
   std::map<ShardId, meta::ChunkDeltas> by_shard;
   for (const auto& [hash, references] : bases)
     by_shard[meta::shard_of_chunk(hash, context.shard_count())].deltas.push_back({hash, references, {}, 0});
@@ -131,6 +138,7 @@ void IndexEffects::emit(meta::ApplyContext& context) const {
     op.volume = volume;
     context.emit(shard, op);
   }
+  meta::require_chunks(context, required_bases, for_upload);
   for (const SegmentId segment : shared) context.emit(shard_of(segment), ShareSegments{{segment}});
   emit_hooks(context, added, removed);
   add_to_totals(context, totals);
@@ -145,6 +153,7 @@ void move_chunk(meta::ApplyContext& context, const codec::ChunkHash& hash, Chunk
   record.location = to;
   record.changed = context.hlc();
   want_of_segment(context, hash, to.segment);
+  note_move(context, record, effects);
 }
 
 bool settled(const SegmentRecord& record, Hlc safe) {

@@ -13,6 +13,13 @@
 
 namespace claudefs::data {
 
+// Whether a chunk must be in the object store. Stored: never renumber.
+enum class Upload : u8 {
+  unknown = 0,  // indexed below level 5; it becomes required when it moves
+  optional = 1,
+  optional_moved = 2,  // and no longer where its writer put it
+  required = 3,        // for good. Its segment and its base have been told
+};
 struct ChunkRecord {
   Location location;
   u32 chunk_length = 0;  // plain
@@ -28,9 +35,10 @@ struct ChunkRecord {
   bool is_base = false;  // other chunks may build on it, so it stays whole for good
   u32 saved = 0;         // how many bytes shorter its stored form has become
   VolumeId volume{};     // the volume whose content it was first, which tells its deduplication domain
+  Upload upload = Upload::unknown;
   static auto fields(auto& self) {
     return field_list(self.location, self.chunk_length, self.references, self.pinned_until, self.zero_since,
-                      self.changed, self.base, self.is_base, self.saved, self.volume);
+                      self.changed, self.base, self.is_base, self.saved, self.volume, self.upload);
   }
 };
 struct IndexTotals {
@@ -86,9 +94,11 @@ void add_to_totals(meta::ApplyContext& context, const TotalsDelta& delta);
 struct IndexEffects {
   std::map<SegmentId, i64> live_bytes;
   std::map<codec::ChunkHash, i64> bases;
-  VolumeId volume{};  // whose chunks build on these bases
-  std::set<SegmentId>
-      shared;  // what is in them goes to the object store, whatever the volume says that had it first
+  VolumeId volume{};           // whose chunks build on these bases
+  std::set<SegmentId> shared;  // below level 5: they lose their owner, and so go to the object store
+  std::set<SegmentId> required;
+  std::vector<codec::ChunkHash> required_bases;
+  bool for_upload = false;                       // as in meta::RequireChunks
   std::vector<codec::ChunkHash> added, removed;  // to and from the index
   TotalsDelta totals;
   // Sends each change to its segment's or base's shard, exactly once, and adds to this shard's totals.
@@ -104,7 +114,8 @@ struct SegmentDelta {  // command, emitted by ChunkDeltas and ReclaimChunks
   using Reply = meta::Nothing;
   SegmentId segment{};
   i64 live_bytes = 0;
-  static auto fields(auto& self) { return field_list(self.segment, self.live_bytes); }
+  bool required = false;  // from level 5: as RequireSegments
+  static auto fields(auto& self) { return field_list(self.segment, self.live_bytes, self.required); }
 };
 
 // --- compaction ---

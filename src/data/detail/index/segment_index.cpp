@@ -7,6 +7,7 @@
 #include "data/census.h"
 #include "data/detail/index/records.h"
 #include "data/detail/tier/records.h"
+#include "data/detail/tier/required.h"
 #include "meta/hlc.h"
 #include "meta/level.h"
 #include "meta/session_volume.h"
@@ -98,6 +99,10 @@ Indexed indexed(const meta::ReadContext& state, const SegmentRecord& record) {
   if (!place && record.state != SegmentState::away) {
     out.volume_sums.uploads = 1;
     out.entries.push_back(queue_prefix(SegmentQueue::upload, out.volume.value));
+  }
+  if (const auto required = state.load<RequiredRecord>(required_key(record.id))) {
+    if (!place) out.entries.push_back(queue_prefix(SegmentQueue::required, out.volume.value));
+    if (place && required->evict) out.entries.push_back(queue_prefix(SegmentQueue::evict_soon));
   }
   if (record.is_final() && record.live_bytes > 0) index_live(record, place, out);
   for (std::string& entry : out.entries) entry += big_endian(record.id.value);

@@ -19,6 +19,8 @@ enum class SegmentQueue : char {
   compact_evicted = 'C',  // by garbage class
   recompress = 'r',       // by time of the last change
   upload = 'u',           // by volume
+  required = 'b',         // by volume: the part of `upload` that has a RequiredRecord
+  evict_soon = 'x',       // uploaded, with RequiredRecord::evict
   evict = 'e',            // by volume, then by time of the last change
   object_flash = 'o',     // by object
   object_evicted = 'O',   // by object

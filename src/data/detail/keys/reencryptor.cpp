@@ -81,6 +81,11 @@ Task<Result<void>> Reencryptor::rewrite(ShardId shard, Hlc cutoff) {
     });
     for (const SegmentBatch& batch :
          into_batches(background_.state(shard), std::exchange(walk.segments, {}), background_.wall())) {
+      while (!background_.stopping && co_await waits_for_uploads(&background_, shard, batch.kept)) {
+        progress_[shard].problem = "it waits for uploads to the object store";
+        co_await background_.env.executor().sleep(1s);
+        progress_[shard].problem.clear();
+      }
       if (background_.stopping) break;
       if (background_.any_node_fuller_than(kReencryptFullPercent))
         co_return fail(Errc::no_space, fmt::format("a node is more than {} % full", kReencryptFullPercent));

@@ -53,6 +53,7 @@ Task<void> Compactor::run(ShardId shard) {
     for (SegmentBatch& batch :
          into_batches(background_.state(shard), std::move(chosen), background_.wall())) {
       if (background_.stopping) break;
+      if (co_await waits_for_uploads(&background_, shard, batch.kept)) continue;
       // Wait even if it succeeds: until the moved bytes are counted, the segment looks as before.
       for (const SegmentRecord& record : batch.segments)
         retry[record.id] = background_.env.now() + kRetryAfter;
@@ -139,9 +140,8 @@ Task<Result<u64>> Compactor::compact(SegmentBatch batch) {
   std::vector<SegmentRecord>& segments = batch.segments;
   Moving moving;
   moving.reduced = std::ranges::all_of(segments, &SegmentRecord::reduced);
-  if (!CFS_MUTANT(data_compaction_forgets_redundancy)) moving.kept.wanted = batch.kept.wanted;
-  moving.kept.apart = batch.kept.apart;
-  moving.kept.pinned = batch.kept.pinned;
+  moving.kept = batch.kept;
+  if (CFS_MUTANT(data_compaction_forgets_redundancy)) moving.kept.wanted = {};
   co_await find_chunks(moving, segments);
   std::erase_if(segments, [&](const SegmentRecord& record) { return !moving.chunks.contains(record.id); });
   moving.epoch = (co_await epochs_.current()).epoch;

@@ -150,6 +150,7 @@ Task<void> Reclaimer::remove_segments(ShardId shard, RateMeter& rate) {
     if (removable_of(shard, background_.wall()).empty()) co_return;
     const std::optional<Hlc> safe = co_await fetch({.of_two_messages = true});
     if (!safe) co_return;
+    co_await background_.cold.load_backup(&background_, shard);
     co_await background_.warm(shard, meta::reads_by(read_dead_segments, *safe, background_.wall()));
     RemoveSegments op;
     op.safe = *safe;

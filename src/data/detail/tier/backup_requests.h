@@ -10,6 +10,7 @@ namespace claudefs::data {
 
 struct TierTasks {
   std::shared_ptr<void> owner;  // keeps the others alive
+  Background& background;
   const ColdStore& store;
   const Uploader& uploader;
   BlobChecker& checker;

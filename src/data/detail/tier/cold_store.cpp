@@ -6,7 +6,11 @@
 #include "data/backup.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/tier/flash_rules.h"
+#include "data/detail/tier/required.h"
 #include "meta/level.h"
+#include "meta/shard_cut.h"
+#include "meta/warming.h"
+#include "runtime/periodic.h"
 
 namespace claudefs::data {
 
@@ -18,7 +22,32 @@ constexpr runtime::Duration kReferenceDelayMax = std::chrono::seconds(30);
 
 Hlc ColdStore::backup_at(ShardId shard) const {
   const auto found = backups.find(shard);
-  return found == backups.end() ? Hlc{} : found->second;
+  return found == backups.end() ? Hlc{} : found->second.at;
+}
+
+// Nothing: the level is too low for the row.
+static std::optional<Hlc> stored_backup_moment(const meta::ReadContext& state) {
+  if (meta::level_of(state) < meta::kResumedBackupLevel) return std::nullopt;
+  return meta::awaited_backup(state).value_or(meta::LogChanges{}).at;
+}
+
+runtime::Task<void> ColdStore::load_backup(Background* background, ShardId shard) const {
+  co_await background->warm(shard, meta::reads_by(stored_backup_moment));
+  const meta::ReadContext* state = background->state(shard);
+  const std::optional<Hlc> at = state != nullptr ? stored_backup_moment(*state) : std::nullopt;
+  if (at && *at != backup_at(shard) && !CFS_MUTANT(backup_new_leader_forgets_moment)) backups[shard] = {*at};
+}
+
+runtime::Task<void> ColdStore::abandon_backup(Background* background, ShardId shard) const {
+  const meta::AbandonBackup op{backup_at(shard)};
+  const meta::ReadContext* state = background->state(shard);
+  if (op.at == Hlc{} || state == nullptr) co_return;
+  if (meta::level_of(*state) < meta::kResumedBackupLevel) {
+    backups.erase(shard);
+    co_return;
+  }
+  runtime::report_outcome("backup_abandon", co_await background->router.call(shard, op).result(), shard);
+  co_await load_backup(background, shard);
 }
 
 bool ColdStore::backup_may_need(const Background& background, const SegmentRecord& record) const {
@@ -33,11 +62,9 @@ bool ColdStore::backup_may_need(const Background& background, const SegmentRecor
 
 bool ColdStore::keeps_for_backup(const Background& background, const SegmentRecord& record) const {
   const ShardId shard = shard_of(record.id);
-  if (record.state != SegmentState::sealed || !backup_may_need(background, record) ||
-      of(background, shard) == nullptr)
-    return false;
+  if (record.state != SegmentState::sealed || !backup_may_need(background, record)) return false;
   const meta::ReadContext& state = *background.state(shard);
-  return !state.get(stored_key(record.id)) && kept_apart_for(state, record) == VolumeId{};
+  return !state.get(stored_key(record.id)) && is_required(state, record);
 }
 
 runtime::Task<Result<void>> confirm_store_owner(cluster::Router* router) {

@@ -1,6 +1,7 @@
 // What the tasks of the cold tier share.
 #pragma once
 
+#include "data/backup.h"
 #include "data/detail/background/background.h"
 #include "data/detail/tier/records.h"
 #include "data/node_service.h"
@@ -12,8 +13,18 @@ struct ColdStore {
   ObjectStoreNow now;
   TierPace pace;
   net::ClusterId cluster{};
-  // The moment of the newest backup, for shards that this node has led since that backup began.
-  mutable std::map<ShardId, Hlc> backups = {};
+  // The newest backup of each shard that this node leads. From level 5 on, it follows the shard's row. Below,
+  // only a node that has led the shard since the backup began knows it.
+  struct Backup {
+    Hlc at{};
+    // Set by the first request for its content, when all requirements from before `at` have arrived.
+    std::optional<Hlc> required_by = {};
+    std::vector<BackupGap> gaps = {};
+  };
+  mutable std::map<ShardId, Backup> backups = {};
+  runtime::Task<void> load_backup(Background* background, ShardId shard) const;
+  // Lets the reclaimer free what only that backup needs.
+  runtime::Task<void> abandon_backup(Background* background, ShardId shard) const;
 
   Hlc backup_at(ShardId shard) const;  // 0: there is none
   // True if that backup may refer to a segment in which nothing lives now.

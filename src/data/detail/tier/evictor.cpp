@@ -35,6 +35,14 @@ static std::optional<StoredPlace> place_if_evictable(const meta::ReadContext& st
   return state.load<StoredPlace>(stored_key(record.id));
 }
 
+// True if segments may have to leave flash although there is room.
+static bool evicts_unused(const meta::ReadContext& state) {
+  bool rewritten = false;
+  const std::string queue = queue_prefix(SegmentQueue::evict_soon);
+  state.scan(queue, queue, [&](std::string_view, std::string_view) { return !(rewritten = true); });
+  return rewritten || meta::any_volume_tiers(state);
+}
+
 Task<void> Evictor::run(ShardId shard) {
   reads(shard).restart_trace(background_.env.now());
   bool evicting = false;
@@ -42,13 +50,10 @@ Task<void> Evictor::run(ShardId shard) {
   while (!background_.stopping) {
     co_await runtime::sleep_until_round(background_.env.executor(), kEvictRound);
     if (store_.of(background_, shard) == nullptr) continue;
-    if (background_.env.now() >= next_look)
-      co_await background_.warm(shard, meta::reads_by(meta::any_volume_tiers));
+    if (background_.env.now() >= next_look) co_await background_.warm(shard, meta::reads_by(evicts_unused));
     const double part = part_to_free();
     evicting = part > 0 && (evicting || store_.is_room_short(background_));
-    // Volumes may ask that unused content leaves flash though there is room.
-    const bool looks =
-        background_.env.now() >= next_look && meta::any_volume_tiers(*background_.state(shard));
+    const bool looks = background_.env.now() >= next_look && evicts_unused(*background_.state(shard));
     if (!evicting && !looks) continue;
     co_await background_.warm(shard, read_volume_rows);
     const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
@@ -92,8 +97,17 @@ double Evictor::part_to_free() const {
   return part;
 }
 
-// Segments that their volume's policy evicts even if there is room.
+// Segments that leave even if there is room: those whose content was evicted before it moved, and those that
+// their volume's policy evicts.
 Task<void> Evictor::choose_unused(const SegmentQueues* queues, Victims* out, std::size_t* skipped) {
+  QueueWalk rewritten(*queues, queue_prefix(SegmentQueue::evict_soon));
+  while (out->size() < kEvictionsPerRound && co_await rewritten.next()) {
+    FlashRules rules(*queues->state(), background_.wall());
+    for (SegmentRecord& record : rewritten.segments)
+      if (const auto place = place_if_evictable(*queues->state(), rules, record))
+        out->push_back({std::move(record), *place});
+  }
+  if (queues->rows() == nullptr) co_return;
   for (const auto& [volume, sums] : load_volume_sums(*queues->rows())) {
     if (queues->state() == nullptr) co_return;
     const meta::TierPolicy policy = FlashRules(*queues->state(), background_.wall()).policy_of(volume);

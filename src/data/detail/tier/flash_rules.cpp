@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "data/detail/index/promises.h"
+#include "data/detail/tier/required.h"
 #include "meta/session_volume.h"
 
 namespace claudefs::data {
@@ -35,12 +36,11 @@ bool FlashRules::is_kept(const SegmentRecord& record) const {
 }
 
 bool FlashRules::is_awaited_in_store(const SegmentRecord& record) {
-  return policy_of(record).use == TierUse::cache;
+  return policy_of(record).use == TierUse::cache || is_required(state_, record);
 }
 
 bool FlashRules::goes_to_store(const SegmentRecord& record) {
-  const meta::TierPolicy policy = policy_of(record);
-  return policy.use == TierUse::cache || (policy.use == TierUse::tiered && is_unused(record, policy));
+  return is_awaited_in_store(record) || has_to_leave_flash(record);
 }
 
 bool FlashRules::may_leave_flash(const SegmentRecord& record) {

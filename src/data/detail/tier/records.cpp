@@ -3,6 +3,7 @@
 #include "base/mutant.h"
 #include "data/detail/index/records.h"
 #include "data/detail/index/segment_index.h"
+#include "data/detail/tier/required.h"
 
 namespace claudefs::data {
 
@@ -39,6 +40,8 @@ void remove_blob(meta::ApplyContext& context, BlobId blob) {
 void put_stored(meta::ApplyContext& context, SegmentId segment, const StoredPlace& place) {
   SegmentChange change(context, segment);
   context.store(stored_key(segment), place);
+  if (const auto required = context.load<RequiredRecord>(required_key(segment)); required && !required->evict)
+    forget_required(context, segment);
   change.commit();
 }
 

@@ -155,6 +155,9 @@ Task<Result<Buffer>> StoredReader::fetch_range(StoredReader* self, StoredPlace p
     const SuspectBlob report{place.blob};
     (void)co_await self->background_.router.call(shard_of(SegmentId{place.blob.value}), report).result();
   }
+  // A store that refuses the credentials has not lost the data: readers wait as in any other outage.
+  if (!got && got.error().code == Errc::access_denied && !CFS_MUTANT(data_refusal_counts_as_damage))
+    co_return fail(Errc::unavailable, got.error().text);
   Buffer bytes = co_await std::move(got);
   if (bytes.size() != length) co_return fail(Errc::corrupt, fmt::format("object {} ends early", name));
   co_return std::move(bytes);

@@ -4,13 +4,17 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "cluster/ask_shards.h"
 #include "data/detail/background/segment_reads.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/segments/segment_content.h"
 #include "data/detail/tier/blob_contents.h"
 #include "data/detail/tier/blob_format.h"
 #include "data/detail/tier/flash_rules.h"
+#include "data/detail/tier/required.h"
+#include "meta/level.h"
 #include "runtime/backoff.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -23,9 +27,14 @@ constexpr runtime::Duration kWaitMost = 1min;  // after failures, between two tr
 // Segments in use stay at the head of a tiered volume's queue. This limits the rate at which they are read.
 constexpr runtime::Duration kPausePerUnstored = 100ms;
 constexpr runtime::Duration kUnreadableFor = 10min;
+constexpr runtime::Duration kStoreKnownWithin = 1min;  // of a start; afterwards it counts as turned off
+constexpr Hlc kAnyGrant{~u64{0}};
 
 Task<void> Uploader::run(ShardId shard) {
-  store_.backups.erase(shard);  // another leader may have reclaimed content meanwhile
+  store_.backups.erase(shard);  // below level 5, another leader may have reclaimed content meanwhile
+  figures_.erase(shard);
+  const runtime::Instant began = background_.env.now();
+  bool knows_backup = false;
   runtime::Duration wait = kStoreRound;
   runtime::Backoff backoff(10s, kWaitMost);
   runtime::Instant tiered_at = background_.env.now();
@@ -33,19 +42,22 @@ Task<void> Uploader::run(ShardId shard) {
     co_await runtime::sleep_until_round(background_.env.executor(), wait);
     if (wait == kStoreRound) backoff.reset();  // the last round did not fail
     wait = kStoreRound;
+    if (!std::exchange(knows_backup, true)) co_await store_.load_backup(&background_, shard);
     if (store_.of(background_, shard) == nullptr) {
       figures_.erase(shard);
-      store_.backups.erase(shard);
+      if (background_.env.now() - began > kStoreKnownWithin)
+        co_await store_.abandon_backup(&background_, shard);
       continue;
     }
     for (Batch& batch : co_await choose(shard, &tiered_at)) {
       if (background_.stopping) break;
+      co_await require_tiered_chunks(shard, &batch);
       const Result<void> done = co_await store(shard, std::move(batch)).result();
       if (done) continue;
       log::warn("tier", "cold segments could not be copied to the object store; it will be tried again",
                 {log::kv("shard", shard), log::kv("error", done.error().to_string())});
       // Deleting files must free space while the store fails, so the backup is abandoned.
-      if (store_.is_room_short(background_)) store_.backups.erase(shard);
+      if (store_.is_room_short(background_)) co_await store_.abandon_backup(&background_, shard);
       wait = backoff.next();
       break;
     }
@@ -66,7 +78,12 @@ void Uploader::summarize(ShardId shard, StorageSummaryReply& reply) const {
 bool Uploader::has_stored_backup(ShardId shard, runtime::Instant since) const {
   const auto figures = figures_.find(shard);
   return figures != figures_.end() && figures->second.scanned > since &&
-         figures->second.oldest_unstored > store_.backup_at(shard);
+         figures->second.backup == store_.backup_at(shard) && figures->second.awaited.empty();
+}
+
+std::set<VolumeId> Uploader::volumes_awaited_by_backup(ShardId shard) const {
+  const auto figures = figures_.find(shard);
+  return figures == figures_.end() ? std::set<VolumeId>() : figures->second.awaited;
 }
 
 bool Uploader::lags(ShardId shard) const {
@@ -80,6 +97,7 @@ Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard, runtime::Inst
   Figures& figures = round.figures;
   figures.began = background_.wall();
   figures.scanned = background_.env.now();
+  figures.backup = store_.backup_at(shard);
   background_.forget_past(unreadable_);
   co_await background_.warm(shard, read_volume_rows);
   const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
@@ -92,15 +110,23 @@ Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard, runtime::Inst
     if (sums.uploads == 0) continue;
     meta::TierPolicy policy = FlashRules(*queues->state(), figures.began).policy_of(volume);
     if (CFS_MUTANT(data_copies_wait_for_flash)) policy.use = meta::TierUse::cache;
-    const bool uploads_all = policy.use == meta::TierUse::cache;
-    const u64 before = figures.unstored;
-    if (uploads_all || (tiered_due && policy.use == meta::TierUse::tiered))
-      co_await choose_of(&*queues, volume, policy, &round);
-    if (uploads_all) figures.unstored = std::max(figures.unstored, before + sums.unstored_bytes);
+    if (policy.use == meta::TierUse::cache) {
+      const u64 before = figures.unstored;
+      co_await choose_required(&*queues, SegmentQueue::upload, volume, kAnyGrant, &round);
+      figures.unstored = std::max(figures.unstored, before + sums.unstored_bytes);
+    } else if (policy.use == meta::TierUse::tiered) {
+      const Hlc last_cached = meta::last_cached_at(*queues->state(), volume);
+      const Hlc unused_before = earlier(figures.began, std::chrono::seconds(policy.after_seconds));
+      co_await choose_required(&*queues, SegmentQueue::upload, volume, last_cached, &round);
+      co_await choose_required(&*queues, SegmentQueue::required, volume, kAnyGrant, &round);
+      if (tiered_due) co_await choose_unused(&*queues, volume, unused_before, &round);
+    }
     if (queues->state() == nullptr || background_.stopping) co_return std::vector<Batch>();
   }
   if (tiered_due) *tiered_at = figures.scanned + static_cast<i64>(round.skipped) * kPausePerUnstored;
   std::ranges::sort(round.segments, {}, &SegmentRecord::id);
+  const auto repeated = std::ranges::unique(round.segments, {}, &SegmentRecord::id);
+  round.segments.erase(repeated.begin(), repeated.end());
   std::vector<Batch> batches(1);
   for (SegmentRecord& record : round.segments) {
     if (batches.back().segments.size() == kBlobSegmentsMost) batches.emplace_back();
@@ -118,31 +144,91 @@ Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard, runtime::Inst
   co_return batches;
 }
 
-// The queue is in the order of grants. So the oldest segment that a backup waits for is among the first.
-Task<void> Uploader::choose_of(const SegmentQueues* queues, VolumeId volume, meta::TierPolicy policy,
-                               Round* round) {
+bool Uploader::is_to_upload(const meta::ReadContext& state, const SegmentRecord& record) const {
+  return record.state != SegmentState::away && !state.get(stored_key(record.id)) &&
+         (record.live_bytes > 0 || store_.backup_may_need(background_, record));
+}
+
+// Old segments can become required all the time. A backup that waited for those too might never end.
+bool Uploader::backup_waits_for(const meta::ReadContext& state, const SegmentRecord& record) const {
+  const auto backup = store_.backups.find(shard_of(record.id));
+  if (backup == store_.backups.end() || record.granted > backup->second.at) return false;
+  const auto required = state.load<RequiredRecord>(required_key(record.id));
+  return !required || required->since <= backup->second.required_by.value_or(kAnyGrant);
+}
+
+// A queue is in the order of grants. So the oldest segment that a backup waits for is among the first.
+Task<void> Uploader::choose_required(const SegmentQueues* queues, SegmentQueue queue, VolumeId volume,
+                                     Hlc granted_by, Round* round) {
   Figures& figures = round->figures;
-  const bool is_awaited = policy.use == meta::TierUse::cache;
-  const Hlc unused_before = earlier(figures.began, std::chrono::seconds(policy.after_seconds));
-  QueueWalk walk(*queues, queue_prefix(SegmentQueue::upload, volume.value));
-  for (std::size_t taken = 0; taken < kSegmentsPerRound && co_await walk.next();) {
+  QueueWalk walk(*queues, queue_prefix(queue, volume.value));
+  for (std::size_t taken = 0; co_await walk.next();) {
     FlashRules rules(*queues->state(), background_.wall());
     for (SegmentRecord& record : walk.segments) {
-      if (!is_awaited && record.granted > unused_before) co_return;
-      if (record.state == SegmentState::away || queues->state()->get(stored_key(record.id))) continue;
-      if (record.live_bytes <= 0 && !store_.backup_may_need(background_, record)) continue;
-      if (is_awaited) figures.oldest_unstored = std::min(figures.oldest_unstored, record.granted);
+      if (record.granted > granted_by) co_return;
+      if (!is_to_upload(*queues->state(), record)) continue;
+      const bool is_over_limit = taken == kSegmentsPerRound;
+      if (is_over_limit ? record.granted <= figures.backup : backup_waits_for(*queues->state(), record))
+        figures.awaited.insert(volume);
+      if (is_over_limit) co_return;
+      figures.oldest_unstored = std::min(figures.oldest_unstored, record.granted);
       if (!record.is_final()) {
         figures.oldest_open = std::min(figures.oldest_open, record.granted);
       } else if (rules.goes_to_store(record)) {
         if (!unreadable_.contains(record.id)) ++taken;
         figures.unstored += record.length;
         round->segments.push_back(std::move(record));
-      } else {
-        ++round->skipped;
       }
     }
   }
+}
+
+Task<void> Uploader::choose_unused(const SegmentQueues* queues, VolumeId volume, Hlc granted_by,
+                                   Round* round) {
+  QueueWalk walk(*queues, queue_prefix(SegmentQueue::upload, volume.value));
+  for (std::size_t taken = 0; taken < kSegmentsPerRound && co_await walk.next();) {
+    FlashRules rules(*queues->state(), background_.wall());
+    for (SegmentRecord& record : walk.segments) {
+      if (record.granted > granted_by) co_return;
+      if (!record.is_final() || !is_to_upload(*queues->state(), record) || rules.is_awaited_in_store(record))
+        continue;
+      if (!rules.goes_to_store(record)) {
+        ++round->skipped;
+        continue;
+      }
+      if (!unreadable_.contains(record.id)) ++taken;
+      round->figures.unstored += record.length;
+      round->segments.push_back(std::move(record));
+    }
+  }
+}
+
+Task<Result<void>> Uploader::require_chunks_in(std::vector<SegmentId> segments) {
+  const auto found =
+      co_await cluster::ask_all_shards(background_.env, background_.router, ChunksIn(std::move(segments)));
+  std::map<ShardId, meta::RequireChunks> requests;
+  for (const auto& [shard, reply] : found)
+    for (const ChunksInReply::Row& row : reply.rows) requests[shard].hashes.push_back(row.hash);
+  for (auto& [shard, request] : requests) request.for_upload = true;
+  co_await cluster::ask_shards(background_.env, background_.router, std::move(requests));
+  co_return Result<void>();
+}
+
+// What a tiered volume has uploaded stays uploaded, with its bases, wherever it moves. If that cannot be
+// recorded now, only the other segments of the batch go.
+Task<void> Uploader::require_tiered_chunks(ShardId shard, Batch* batch) {
+  co_await background_.warm(shard, reads_of_records(batch->segments));
+  const meta::ReadContext* state = background_.state(shard);
+  if (state == nullptr || meta::level_of(*state) < meta::kRequiredContentLevel ||
+      CFS_MUTANT(backup_rewrite_forgets_archive))
+    co_return;
+  std::vector<SegmentId> tiered;
+  for (const SegmentRecord& record : batch->segments)
+    if (kept_apart_for(*state, record) != VolumeId{}) tiered.push_back(record.id);
+  if (tiered.empty()) co_return;
+  if (!runtime::report_outcome("tier_require", co_await require_chunks_in(tiered).result(), shard))
+    std::erase_if(batch->segments,
+                  [&](const SegmentRecord& record) { return std::ranges::count(tiered, record.id) != 0; });
 }
 
 // Reading, hashing and sending take the processor from clients, and most of their bursts are short. What has
