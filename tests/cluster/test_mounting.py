@@ -141,12 +141,16 @@ class Mounting:
         os.chown(where, nobody, nobody)
         must(["mount", "--bind", device, "/dev/fuse"], 10)
         user = ["setpriv", "--reuid", str(nobody), "--regid", str(nobody), "--clear-groups", claudefs()]
-        mount = user + ["mount", self.pg.address(1), where, "--cluster", cluster, "--metrics", "off", "-o", "noexec,noatime"]
+        mount = user + ["mount", self.pg.address(1), where, "--cluster", cluster, "--metrics", "off",
+                        "-o", "noexec,noatime,uring=off"]
         one_line(call(mount, 20, env=self.env, cwd="/"), "may not use /dev/fuse", "chmod", code=1)
         os.chmod(device, 0o666)
         must(mount, 30, env=self.env, cwd="/")
         options = entries(where.replace(" ", "\\040"))[0][1]
         check({"nosuid", "nodev", "noexec", "noatime"} <= set(options), "a user's mount has the options %s" % options)
+        # Root must not write the log and the pid file that this user has chosen.
+        one_line(self.claudefs("mount", "--replace", where), f"sudo -u '#{nobody}' claudefs mount --replace", code=1)
+        must(user + ["mount", "--replace", where], 60, env=self.env, cwd="/")
         must(user + ["umount", where], 20, env=self.env, cwd="/")
 
     def signals(self):

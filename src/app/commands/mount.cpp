@@ -421,6 +421,12 @@ Result<void> serve_taken(MountFlags options, MountDaemonOptions daemon, TakenMou
 Result<void> replace(MountFlags options) {
   const std::string where = absolute_path(options.mount_point.empty() ? options.source : options.mount_point);
   TRY_ASSIGN(const access::fuse::Mounted now, access::fuse::find_mount(where));
+  // The handover names a log, a pid file and a cache, which this process would write with its own rights.
+  if (now.owner != ::geteuid())
+    return fail(Errc::not_permitted,
+                fmt::format("{0} was mounted by uid {1}, and only that user can replace its process: run "
+                            "`sudo -u '#{1}' claudefs mount --replace {0}`",
+                            printable_path(where), now.owner));
   TRY_ASSIGN(TakenMount taken, ask_for_mount(now, options.timeout_seconds));
   MountDaemonOptions daemon;
   TRY_ASSIGN(daemon.spec, load_cluster_file(taken.handover.cluster_file));
