@@ -174,6 +174,7 @@
 {"data_unencrypted_hit", "data: what is stored unencrypted has the name that encrypted content has"},
 {"data_warm_forgets_flash", "data: a warmed file loses the parts that were on flash already"},
 {"data_weaker_duplicate", "data: who refers to chunks that are there already may have fewer failures survived than asked for"},
+{"events_alerts_crowd_out", "events: the first alerts take all room, and a later one is never raised"},
 {"events_clear_unobserved_alerts", "events: an alert is cleared while its source does not answer"},
 {"events_miss_short_outage", "events: a quick restart of all nodes is not recorded as an outage"},
 {"events_recorded_twice", "events: a repeated request records its events again"},

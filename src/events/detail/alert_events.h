@@ -5,8 +5,6 @@
 
 namespace claudefs::events {
 
-inline constexpr std::size_t kMaxRaisedAlerts = 500;
-
 struct AlertChanges {
   RecordEvents op;              // without `alerts` if nothing has changed
   bool is_unconfirmed = false;  // a change waits for the next observation

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
+#include "events/detail/alert_limits.h"
 #include "events/notifier.h"
 #include "events/recorder.h"
 #include "sim/run.h"
@@ -126,6 +127,30 @@ TEST_F(History, RetriesOnAnyNodeAndKeepsAlertsThatItCannotObserve) {
   seen.is_complete = false;
   set_alerts({});
   EXPECT_EQ(sent, Lines{"raised disk 2"});
+}
+
+TEST_F(History, MergesTheAlertsOfManyVolumesAndStillSendsOthers) {
+  start_all();
+  Lines texts;
+  for (int volume = 0; volume < 600; ++volume) texts.push_back(fmt::format("the volume 'v{}' fails", volume));
+  set_alerts(texts);
+  texts.emplace_back("node 3 does not answer");
+  set_alerts(texts);
+  Lines expected(kMaxAlertsOfKind + 1, "raised disk 0");
+  expected.emplace_back("raised disk 3");
+  EXPECT_EQ(sent, expected);
+  const std::vector<RaisedAlert> raised = call(ReadEventState()).value().alerts;
+  ASSERT_EQ(raised.size(), expected.size());
+  EXPECT_TRUE(raised[kMaxAlertsOfKind].topic.text.starts_with("590 more"));
+
+  // Neither another order nor another volume changes which ones are separate.
+  std::ranges::reverse(texts);
+  texts.emplace_back("the volume 'a' fails");
+  set_alerts(texts);
+  EXPECT_EQ(sent, expected);
+  set_alerts({});
+  world.run_for(45s);
+  EXPECT_EQ(sent.size(), 2 * expected.size());
 }
 
 TEST_F(History, SendsAnAlertOnlyIfItOutlastsItsSilence) {

@@ -1,5 +1,9 @@
 // Goal: maps, alert texts and samples give the right events, topics and forecast, and the formats stay
 // readable.
+#include <fmt/format.h>
+
+#include "events/detail/alert_events.h"
+#include "events/detail/alert_limits.h"
 #include "events/detail/node_events.h"
 #include "events/detail/rows.h"
 #include "wire/tests/golden.h"
@@ -46,6 +50,42 @@ TEST(Topics, ComeFromNamesAndNotFromFigures) {
   EXPECT_EQ(first.volume, "v");
   EXPECT_TRUE(first.is_same(topic("the consumer 'node 9' of the volume 'v' is 2 min behind node 3's log")));
   EXPECT_FALSE(first.is_same(topic("the consumer 'other' of the volume 'v' is 5 s behind node 3's log")));
+}
+
+std::vector<Topic> many_alerts(const char* kind, const char* text, int count) {
+  std::vector<Topic> all;
+  for (int number = 1; number <= count; ++number)
+    all.push_back(topic_of(kind, Severity::warning, fmt::format(fmt::runtime(text), number)));
+  return all;
+}
+
+TEST(AlertLimits, KeepEveryKindAndPreferWhatIsSevereOrClusterWide) {
+  std::vector<Topic> alerts = many_alerts("cause", "the volume 'v' fails on node {}", 700);
+  std::ranges::copy(many_alerts("node_down", "node {} is down", 700), std::back_inserter(alerts));
+  alerts.push_back(topic_of("worst", Severity::critical, "the volume 'v' is lost"));
+  const std::vector<Topic> merged = merge_alerts(alerts, {});
+  EXPECT_LE(merged.size(), kMaxRaisedAlerts);
+  EXPECT_EQ(merged.front().text, alerts.back().text);
+  EXPECT_EQ(std::ranges::count(merged, "node_down", &Topic::kind), 400);
+  EXPECT_EQ(std::ranges::count(merged, "cause", &Topic::kind), 1);
+}
+
+// As an earlier release leaves them.
+TEST(AlertLimits, MakeRoomAmongAlertsThatCannotBeObserved) {
+  EventState state;
+  const std::vector<Topic> old = many_alerts("cause", "the volume 'v{}' fails", kMaxRaisedAlerts);
+  for (const Topic& topic : old) state.alerts.push_back({topic});
+  const Observation partial{.alerts = many_alerts("node_down", "node {} is down", 1)};
+  const RecordEvents op = compare_alerts(state, partial.alerts, partial, 0).op;
+  ASSERT_EQ(op.events.size(), 2u);
+  EXPECT_EQ(op.events[0].topic.kind, "node_down");
+  EXPECT_TRUE(op.events[1].topic.text.contains("may still hold"));
+  EXPECT_EQ(op.alerts->size(), kMaxRaisedAlerts);
+  EXPECT_EQ(op.alerts->front().topic.kind, "node_down");
+
+  const RecordEvents later = compare_alerts(state, old, {.alerts = old, .is_complete = true}, 0).op;
+  EXPECT_EQ(later.alerts->size(), kMaxAlertsOfKind + 1);
+  EXPECT_TRUE(later.events.front().topic.text.contains("may still hold"));
 }
 
 TEST(Growth, IsThatOfTheUsedSpace) {

@@ -1,6 +1,7 @@
 #include "manage/reports/status_alerts.h"
 
 #include <algorithm>
+#include <set>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -257,9 +258,9 @@ void judge(StatusReport& report) {
         report, "tls_optional", Severity::info,
         "TLS is not required: when all nodes are upgraded and `claudefs client list` shows no client without "
         "TLS, run `claudefs cluster tls required`");
+  std::set<std::string> texts(report.alerts.begin(), report.alerts.end());
   for (const cluster::Alert& alert : report.node_alerts)
-    if (std::ranges::count(report.alerts, alert.text) == 0)
-      add_alert(report, alert.kind, severity_of(alert), alert.text);
+    if (texts.insert(alert.text).second) add_alert(report, alert.kind, severity_of(alert), alert.text);
   report.state = starting ? "starting" : state_of(report, clocks.empty());
 }
 
