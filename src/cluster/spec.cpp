@@ -3,6 +3,7 @@
 #include "base/toml.h"
 
 #include "base/cluster_secrets.h"
+#include "base/user_text.h"
 #include "cluster/address.h"
 
 #include <fmt/format.h>
@@ -190,18 +191,6 @@ std::string take_escaped(std::string_view& text) {
   return length <= 4 && taken == length && code >= 0x80 ? fmt::format("\\U{:08x}", code) : "\\?";
 }
 
-std::string without_byte_order_mark(std::string_view file) {
-  const bool little = file.starts_with("\xff\xfe"), big = file.starts_with("\xfe\xff");
-  if (!little && !big) return std::string(file.substr(file.starts_with("\xef\xbb\xbf") ? 3 : 0));
-  // In UTF-16 one byte of an ASCII character is zero. Other characters become invalid UTF-8.
-  std::string out;
-  for (std::size_t at = 2; at + 1 < file.size(); at += 2) {
-    const char low = file[little ? at : at + 1], high = file[little ? at + 1 : at];
-    out.push_back(high == 0 && static_cast<u8>(low) < 0x80 ? low : '\x80');
-  }
-  return out;
-}
-
 // Turns the file into ASCII, because the parser's behaviour is undefined for some other characters.
 Result<std::string> plain_text(std::string_view rest) {
   std::string out;
@@ -230,7 +219,8 @@ Result<std::string> plain_text(std::string_view rest) {
 }  // namespace
 
 Result<ClusterSpec> parse_spec(std::string_view file) {
-  TRY_ASSIGN(const std::string text, plain_text(without_byte_order_mark(file)));
+  TRY_ASSIGN(const std::string decoded, decode_user_text(file));
+  TRY_ASSIGN(const std::string text, plain_text(decoded));
   const toml::parse_result parsed = toml::parse(text);
   if (!parsed)
     return fail(Errc::invalid_argument,

@@ -57,6 +57,13 @@ class Skip(Exception):
     """Cannot be tested on this machine; the text says what is missing."""
 
 
+def release(variable):
+    """The executable of the earlier release that this variable names."""
+    if not os.environ.get(variable):
+        raise Skip(f"{variable} does not name the executable of an earlier release")
+    return os.environ[variable]
+
+
 def check(condition, text):
     if not condition:
         raise Failure(text)

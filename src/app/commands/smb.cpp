@@ -17,6 +17,7 @@
 #include "access/fuse/smb_ioctl.h"
 #include "app/gateways/smb_config.h"
 #include "app/process/process.h"
+#include "bootstrap/user_file.h"
 #include "manage/reports/text.h"
 
 namespace claudefs::app {
@@ -47,7 +48,7 @@ Result<void> edit_smb_config(const SmbFlags& flags,
   if (directory == nullptr || ::flock(::dirfd(directory.get()), LOCK_EX) != 0 ||
       ::stat(path.c_str(), &before) != 0)
     return fail(errc_of_errno(errno), fmt::format("cannot lock {}: {}", path, std::strerror(errno)));
-  TRY_ASSIGN(std::string text, read_file(path));
+  TRY_ASSIGN(std::string text, bootstrap::read_user_file(path));
   TRY_ASSIGN(text, edit(std::move(text)));
   return write_file(path, text, before.st_mode & 0777);
 }
@@ -120,7 +121,7 @@ Result<void> run_smb_unshare(const SmbFlags& flags) {
 
 Result<void> run_smb_list(const SmbFlags& flags) {
   TRY_ASSIGN(const std::string path, find_smb_config(flags));
-  TRY_ASSIGN(const std::string text, read_file(path));
+  TRY_ASSIGN(const std::string text, bootstrap::read_user_file(path));
   TRY_ASSIGN(const std::vector<SmbShare> shares, list_smb_shares(text));
   nlohmann::json all = nlohmann::json::array();
   std::vector<std::vector<std::string>> rows = {{"SHARE", "DIRECTORY", "ACCESS", "USERS"}};

@@ -9,6 +9,7 @@
 #include "app/process/process.h"
 #include "app/process/transport.h"
 #include "base/log.h"
+#include "bootstrap/user_file.h"
 #include "client/cluster_mount.h"
 #include "cluster/formats.h"
 #include "manage/core/cluster_access.h"
@@ -149,8 +150,8 @@ Result<std::shared_ptr<const net::TlsServer>> load_s3_tls(S3Options options) {
     log::info("s3", "clients must trust this self-signed certificate",
               {log::kv("file", options.certificate)});
   }
-  TRY_ASSIGN(const std::string certificate, read_file(options.certificate));
-  TRY_ASSIGN(const std::string key, read_file(options.key));
+  TRY_ASSIGN(const std::string certificate, bootstrap::read_user_file(options.certificate));
+  TRY_ASSIGN(const std::string key, bootstrap::read_user_file(options.key));
   auto tls = net::TlsServer::create(certificate, key);
   if (!tls) tls.error().text = fmt::format("{}, {}: {}", options.certificate, options.key, tls.error().text);
   return tls;

@@ -9,6 +9,7 @@
 #include "app/process/process.h"
 #include "app/server/cluster_metrics.h"
 #include "base/log.h"
+#include "bootstrap/user_file.h"
 #include "http/server.h"
 #include "manage/audit/gateway.h"
 #include "manage/cluster_monitor.h"
@@ -45,8 +46,8 @@ Result<std::shared_ptr<const net::TlsServer>> load_web_tls(WebOptions options) {
       TRY(write_file(options.certificate, made.certificate));
     }
   }
-  TRY_ASSIGN(const std::string certificate, read_file(options.certificate));
-  TRY_ASSIGN(const std::string key, read_file(options.key));
+  TRY_ASSIGN(const std::string certificate, bootstrap::read_user_file(options.certificate));
+  TRY_ASSIGN(const std::string key, bootstrap::read_user_file(options.key));
   auto tls = net::TlsServer::create(certificate, key);
   if (!tls) tls.error().text = fmt::format("{}, {}: {}", options.certificate, options.key, tls.error().text);
   return tls;
@@ -58,14 +59,14 @@ Result<std::unique_ptr<web::OidcClient>> make_oidc_client(runtime::Env& env, con
   if (oidc.issuer.empty() && oidc.client_id.empty()) return nullptr;
   TRY(web::check_options(oidc));
   if (!options.oidc_secret_file.empty()) {
-    TRY_ASSIGN(const std::string text, read_file(options.oidc_secret_file));
+    TRY_ASSIGN(const std::string text, bootstrap::read_user_file(options.oidc_secret_file));
     oidc.client_secret = text.substr(0, text.find_first_of("\r\n"));
     if (oidc.client_secret.empty())
       return fail(Errc::invalid_argument, options.oidc_secret_file + " has no secret on its first line");
   }
   runtime::HttpOptions http_options{.silent_for = std::chrono::seconds(10)};
   if (!options.oidc_ca_file.empty()) {
-    TRY_ASSIGN(http_options.authorities, read_file(options.oidc_ca_file));
+    TRY_ASSIGN(http_options.authorities, bootstrap::read_user_file(options.oidc_ca_file));
   }
   TRY_ASSIGN(std::unique_ptr<runtime::Http> http, runtime::Http::create(env, std::move(http_options)));
   return std::make_unique<web::OidcClient>(env, std::move(http), std::move(oidc));

@@ -1,13 +1,11 @@
 #include "app/process/config_file.h"
 
-#include <cerrno>
-#include <cstring>
-#include <fstream>
 #include <sstream>
 
 #include <fmt/format.h>
 
 #include "base/toml.h"
+#include "bootstrap/user_file.h"
 
 namespace claudefs::app {
 namespace {
@@ -54,12 +52,9 @@ bool is_command(const CLI::App& all, const std::string& name) {
 }  // namespace
 
 void apply_config_file(CLI::App& command, const CLI::App& all, const std::string& path) {
-  std::ifstream file(path);
-  if (!file)
-    throw CLI::FileError(fmt::format("configuration file {}: {}", path, std::strerror(errno)),
-                         CLI::ExitCodes::FileError);
-  const std::string text(std::istreambuf_iterator<char>(file), {});
-  const toml::parse_result parsed = toml::parse(text);
+  const Result<std::string> text = bootstrap::read_user_file(path);
+  if (!text) throw CLI::FileError("configuration file: " + text.error().text, CLI::ExitCodes::FileError);
+  const toml::parse_result parsed = toml::parse(*text);
   if (!parsed) refuse(path, parsed.error().source(), std::string(parsed.error().description()));
   for (const auto& [key, value] : parsed.table()) {
     const std::string name(key.str());

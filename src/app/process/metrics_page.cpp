@@ -3,12 +3,13 @@
 #include <fmt/format.h>
 
 #include "app/process/process.h"
+#include "bootstrap/user_file.h"
 
 namespace claudefs::app {
 namespace {
 
 Result<std::string> read_token(const std::string& path) {
-  TRY_ASSIGN(std::string text, read_file(path));
+  TRY_ASSIGN(std::string text, bootstrap::read_user_file(path));
   while (!text.empty() && std::isspace(static_cast<unsigned char>(text.back()))) text.pop_back();
   if (!text.empty() && text.find_first_of("\r\n") == std::string::npos) return text;
   return fail(Errc::invalid_argument,
@@ -17,8 +18,8 @@ Result<std::string> read_token(const std::string& path) {
 
 Result<net::Credentials> read_credentials(const MetricsOptions& options) {
   net::Credentials out;
-  TRY_ASSIGN(out.certificate, read_file(options.certificate));
-  TRY_ASSIGN(out.key, read_file(options.key));
+  TRY_ASSIGN(out.certificate, bootstrap::read_user_file(options.certificate));
+  TRY_ASSIGN(out.key, bootstrap::read_user_file(options.key));
   return out;
 }
 

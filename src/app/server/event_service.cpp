@@ -5,6 +5,7 @@
 #include "admin/load_report.h"
 #include "app/manage.h"
 #include "app/process/process.h"
+#include "bootstrap/user_file.h"
 #include "events/notifier.h"
 #include "events/recorder.h"
 #include "feed/webhook.h"
@@ -71,7 +72,7 @@ Result<AlertOptions> load_alert_options(AlertOptions options) {
   if (options.webhook.empty()) return options;
   if (!options.webhook.starts_with("https://") && !options.webhook.starts_with("http://"))
     return fail(Errc::invalid_argument, "alert-webhook needs a URL that begins with https:// or http://");
-  Result<std::string> secret = read_file(options.secret_file);
+  Result<std::string> secret = bootstrap::read_user_file(options.secret_file);
   if (secret) secret = feed::parse_webhook_secret(*secret);
   if (!secret) return fail(Errc::invalid_argument, "alert-secret-file: " + secret.error().text);
   options.secret = *secret;

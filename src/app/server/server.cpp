@@ -18,6 +18,7 @@
 #include "app/server/server_metrics.h"
 #include "base/log.h"
 #include "bootstrap/peers_file.h"
+#include "bootstrap/user_file.h"
 #include "cluster/address.h"
 #include "manage/audit/backlog.h"
 #include "manage/audit/changes.h"
@@ -119,7 +120,7 @@ node::Options node_options(const ServerOptions& options, bool io_uring) {
 
 Result<node::OwnStoreCredentials> own_store_credentials(runtime::Env& env, const std::string& path) {
   if (path.empty()) return node::OwnStoreCredentials();
-  const Result<std::string> file = read_file(path);
+  const Result<std::string> file = bootstrap::read_user_file(path);
   const Result<StoreProfile> source = file ? read_profile(*file, "default") : fail(file.error());
   if (!source)
     return fail(Errc::not_configured, fmt::format("--store-credentials {}: {}", path, source.error().text));
@@ -324,10 +325,10 @@ runtime::Task<Result<void>> accept_data_loss(runtime::Reactor& reactor, ServerOp
   node::Options settings = node_options(options, reactor.on_io_uring());
   settings.keys.read = [key = options.key](node::KeySource source) -> Result<std::vector<std::string>> {
     if (source != node::KeySource::passphrase) return key.read(source);
-    TRY_ASSIGN(const std::string passphrase, find_passphrase("", "Passphrase of the node"));
-    if (passphrase.empty())
+    TRY_ASSIGN(std::vector<std::string> readings, find_passphrase("", "Passphrase of the node"));
+    if (readings.empty())
       return fail(Errc::locked, "give its passphrase in CLAUDEFS_PASSPHRASE, or at a terminal");
-    return std::vector{passphrase};
+    return readings;
   };
   const std::string report = co_await node::accept_data_loss(reactor.env(), settings);
   fmt::print(

@@ -42,6 +42,15 @@ Result<void> check_owner(const cluster::ClusterSpec& spec, const std::optional<n
                   spec.name, hex_text(spec.id), claim->name, claim->cluster, node::kWrappedKeysName));
 }
 
+Result<cluster::ClusterSpec> unwrap_with_any(ByteSpan object, const std::vector<std::string>& passphrases) {
+  Result<cluster::ClusterSpec> spec;
+  for (const std::string& passphrase : passphrases) {
+    spec = node::unwrap_cluster_file(object, passphrase);
+    if (spec || spec.error().code != Errc::access_denied) break;
+  }
+  return spec;
+}
+
 Result<cluster::ClusterSpec> unwrap_from_store(const std::string& key_file, const StoreAccess& access) {
   FoundKeys keys;
   const Result<void> found =
@@ -52,12 +61,13 @@ Result<cluster::ClusterSpec> unwrap_from_store(const std::string& key_file, cons
                 "cluster's file with --cluster");
   TRY(found);
   TRY(node::owner_of_wrapped_keys(keys.object));  // before somebody types for nothing
-  TRY_ASSIGN(const std::string passphrase, find_passphrase(key_file, "Passphrase of the cluster's keys"));
-  if (passphrase.empty())
+  TRY_ASSIGN(const std::vector<std::string> readings,
+             find_passphrase(key_file, "Passphrase of the cluster's keys"));
+  if (readings.empty())
     return fail(Errc::not_configured,
                 "without the cluster file (--cluster), give the passphrase: --key-file, CLAUDEFS_PASSPHRASE, "
                 "or at a terminal");
-  TRY_ASSIGN(cluster::ClusterSpec spec, node::unwrap_cluster_file(keys.object, passphrase));
+  TRY_ASSIGN(cluster::ClusterSpec spec, unwrap_with_any(keys.object, readings));
   spec.others.clear();  // these nodes are lost, and new servers would wait for them
   TRY(check_owner(spec, keys.claim));
   return spec;

@@ -6,6 +6,7 @@
 
 #include "admin/join_tokens.h"
 #include "base/log.h"
+#include "base/user_text.h"
 #include "bootstrap/cluster_file.h"
 #include "manage/core/admin_access.h"
 #include "manage/core/cluster_access.h"
@@ -59,7 +60,9 @@ Result<Arrived> arrive(const Arrival& arrival) { return arrive_repeatably(arriva
 
 Result<Arrived> arrive_repeatably(const Arrival& arrival, const std::string& key_file) {
   TRY(bootstrap::check_ed25519());
-  TRY_ASSIGN(const cluster::Token token, cluster::parse_token(arrival.token));
+  TRY_ASSIGN(std::string text, decode_user_text(arrival.token));  // perhaps from $(cat FILE)
+  text.erase(text.find_last_not_of(" \t\r\n") + 1);
+  TRY_ASSIGN(const cluster::Token token, cluster::parse_token(text));
   TRY_ASSIGN(const std::string key, key_for_arrival(key_file));
   cluster::Enrol message{.secret = token.secret,
                          .public_key = net::public_key_of(key).value(),

@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "bootstrap/user_file.h"
 #include "manage/core/cluster_access.h"
 #include "manage/local/ask.h"
 #include "manage/local/process.h"
@@ -51,7 +52,7 @@ Result<StoreAccess> check_store_flags(const StoreFlags& flags) {
 Result<StoreAccess> find_access(const StoreFlags& flags) {
   TRY_ASSIGN(StoreAccess out, check_store_flags(flags));
   if (!flags.authorities.empty()) {
-    TRY_ASSIGN(out.authorities, read_file(flags.authorities));
+    TRY_ASSIGN(out.authorities, bootstrap::read_user_file(flags.authorities));
     if (!out.authorities.contains("-----BEGIN CERTIFICATE-----"))
       return fail(Errc::invalid_argument,
                   fmt::format("--ca-file: {} has no certificate in PEM form", flags.authorities));

@@ -3,12 +3,14 @@
 #include <termios.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <iostream>
 #include <optional>
 
 #include <fmt/format.h>
 
+#include "bootstrap/user_file.h"
 #include "manage/local/process.h"
 
 namespace claudefs::manage {
@@ -43,16 +45,33 @@ std::string without_spaces_around(const std::string& line) {
   return line.substr(from, line.find_last_not_of(" \t\r") - from + 1);
 }
 
+struct GivenPassphrase {
+  Result<std::string> text;
+  std::string undecoded;  // as releases up to 0.4.0 read it
+};
+
+std::string first_line_of(const std::string& text) {
+  return without_spaces_around(text.substr(0, text.find('\n')));
+}
+
+GivenPassphrase decode_passphrase(const std::string& bytes, std::string (*extract)(const std::string&)) {
+  GivenPassphrase given{decode_user_text(bytes), extract(bytes)};
+  if (given.text) given.text = extract(*given.text);
+  return given;
+}
+
 // Nothing if it has to be asked for.
-Result<std::optional<std::string>> given_passphrase(const std::string& file) {
+Result<std::optional<GivenPassphrase>> given_passphrase(const std::string& file) {
   if (!file.empty()) {
-    TRY_ASSIGN(const std::string content, read_file(file));
-    std::string line = without_spaces_around(content.substr(0, content.find('\n')));
-    if (line.empty()) return fail(Errc::invalid_argument, fmt::format("the first line of {} is empty", file));
-    return line;
+    TRY_ASSIGN(const std::string bytes, read_file(file));
+    GivenPassphrase given = decode_passphrase(bytes, first_line_of);
+    if (!given.text) given.text.error().text.insert(0, file + ": ");
+    if (given.text && given.text->empty())
+      return fail(Errc::invalid_argument, fmt::format("the first line of {} is empty", file));
+    return given;
   }
-  const char* const value = std::getenv("CLAUDEFS_PASSPHRASE");
-  if (value != nullptr && *value != '\0') return without_spaces_around(value);
+  const char* const value = std::getenv("CLAUDEFS_PASSPHRASE");  // perhaps from $(cat FILE)
+  if (value != nullptr && *value != '\0') return decode_passphrase(value, without_spaces_around);
   return std::nullopt;
 }
 
@@ -81,10 +100,15 @@ std::string ask_unseen(const char* question) {
   return line.find('\x03') == std::string::npos ? line : "";
 }
 
-Result<std::string> find_passphrase(const std::string& file, const char* question) {
-  TRY_ASSIGN(const std::optional<std::string> given, given_passphrase(file));
-  if (given) return *given;
-  return has_terminal() ? ask_unseen(question) : "";
+Result<std::vector<std::string>> find_passphrase(const std::string& file, const char* question) {
+  TRY_ASSIGN(std::optional<GivenPassphrase> given, given_passphrase(file));
+  if (!given) given = GivenPassphrase{has_terminal() ? ask_unseen(question) : std::string(), ""};
+  std::vector<std::string> readings;
+  if (given->text && !given->text->empty())
+    readings = {*given->text, bootstrap::kUtf8ByteOrderMark + *given->text};
+  if (!given->undecoded.empty() && std::ranges::count(readings, given->undecoded) == 0)
+    readings.push_back(given->undecoded);
+  return readings;
 }
 
 Result<void> check_new_passphrase(const std::string& passphrase) {
@@ -98,14 +122,17 @@ Result<void> check_new_passphrase(const std::string& passphrase) {
 }
 
 Result<std::string> find_new_passphrase(const std::string& file, const char* question) {
-  TRY_ASSIGN(std::optional<std::string> found, given_passphrase(file));
-  if (!found) {
+  TRY_ASSIGN(const std::optional<GivenPassphrase> given, given_passphrase(file));
+  std::string found;
+  if (given) {
+    TRY_ASSIGN(found, Result<std::string>(given->text));
+  } else {
     found = has_terminal() ? ask_unseen(question) : "";
-    if (!found->empty() && ask_unseen("Once more") != *found)
+    if (!found.empty() && ask_unseen("Once more") != found)
       return fail(Errc::invalid_argument, "the two passphrases differ");
   }
-  TRY(check_new_passphrase(*found));
-  return *found;
+  TRY(check_new_passphrase(found));
+  return found;
 }
 
 }  // namespace claudefs::manage

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "base/result.h"
 
@@ -15,8 +16,9 @@ bool confirm_on_terminal(const std::string& consequence);
 std::string ask_unseen(const char* question);
 
 // The first line of `file` if that is given, or else the variable CLAUDEFS_PASSPHRASE, or else what is typed.
-// Empty: there is none. Errors name the file.
-Result<std::string> find_passphrase(const std::string& file, const char* question);
+// It is followed by the forms in which earlier releases may have read it, with a byte order mark: try them in
+// turn. Empty: there is none. Errors name the file.
+Result<std::vector<std::string>> find_passphrase(const std::string& file, const char* question);
 // The same for one that is to be used from now on: typed twice, and refused if it is easily guessed. Errors:
 // invalid_argument
 Result<std::string> find_new_passphrase(const std::string& file, const char* question);

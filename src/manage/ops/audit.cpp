@@ -3,9 +3,11 @@
 
 #include <cstdio>
 #include <fstream>
+#include <sstream>
 
 #include <fmt/chrono.h>
 
+#include "base/user_text.h"
 #include "manage/audit/changes.h"
 #include "manage/audit/commands.h"
 #include "manage/audit/filter.h"
@@ -112,8 +114,18 @@ struct Export {
 };
 
 Result<Export> read_export(const std::string& path) {
-  std::ifstream in(path);
-  if (!in) return fail_errno(errno, "open " + path);
+  std::ifstream file(path);
+  if (!file) return fail_errno(errno, "open " + path);
+  // An export can be large, so it is read whole only if it begins like a byte order mark.
+  const bool is_marked = file.peek() >= 0xef;
+  std::stringstream decoded;
+  if (is_marked) {
+    decoded << file.rdbuf();
+    const Result<std::string> text = decode_user_text(decoded.view());
+    if (!text) return fail(Errc::corrupt, fmt::format("{}: {}", path, text.error().text));
+    decoded.str(*text);
+  }
+  std::istream& in = is_marked ? static_cast<std::istream&>(decoded) : file;
   Export found;
   Result<std::string> log = std::string();
   for (std::string line; log && std::getline(in, line);)

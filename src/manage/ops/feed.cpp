@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "bootstrap/host.h"
+#include "bootstrap/user_file.h"
 #include "client/cluster_mount.h"
 #include "feed/webhook.h"
 #include "manage/audit/backlog.h"
@@ -84,7 +85,7 @@ class Delivery {
   Result<void> open_webhook() {
     if (!flags_.webhook.starts_with("https://") && !flags_.webhook.starts_with("http://"))
       return fail(Errc::invalid_argument, "--webhook needs a URL that begins with https:// or http://");
-    TRY_ASSIGN(const std::string text, bootstrap::read_file(flags_.secret_file));
+    TRY_ASSIGN(const std::string text, bootstrap::read_user_file(flags_.secret_file));
     TRY_ASSIGN(secret_, feed::parse_webhook_secret(text));
     TRY_ASSIGN(http_, runtime::Http::create(source_.env));
     return {};

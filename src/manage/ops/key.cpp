@@ -31,7 +31,8 @@ struct KeyFlags {
   std::string node;  // empty: all
   std::string source;
   std::string passphrase_file;
-  std::string passphrase;  // not an option
+  std::string passphrase;             // not an option
+  std::vector<std::string> readings;  // of the passphrase that unlocks
   bool json = false;
   bool no_wait = false;
 };
@@ -178,11 +179,21 @@ Task<Result<void>> reencrypt_data(KeyAdmin& admin, const KeyFlags& flags) {
 }
 
 Task<Result<void>> unlock_nodes(KeyAdmin& admin, const KeyFlags& flags) {
-  const node::ChangeNodeKeys request{.action = KeyAction::unlock, .passphrase = flags.passphrase};
   std::set<std::string> running;
   for (const auto& [address, before] : co_await admin.status(false))
     if (before && !before->locked) running.insert(address);
-  const std::vector<KeyAdmin::Reply> replies = co_await admin.send(request);
+  const auto is_refused = [](const KeyAdmin::Reply& reply) {
+    return !reply.status && reply.status.error().code == Errc::access_denied;
+  };
+  std::vector<KeyAdmin::Reply> replies;
+  for (const std::string& passphrase : flags.readings) {
+    const node::ChangeNodeKeys request{.action = KeyAction::unlock, .passphrase = passphrase};
+    std::vector<KeyAdmin::Reply> latest = co_await admin.send(request);
+    if (replies.empty()) replies = latest;
+    for (std::size_t i = 0; i < replies.size(); ++i)
+      if (is_refused(replies[i])) replies[i] = std::move(latest[i]);
+    if (std::ranges::none_of(replies, is_refused)) break;
+  }
   nlohmann::json all;
   for (const KeyAdmin::Reply& reply : replies) {
     all["nodes"].push_back(node_keys_json(reply));
@@ -215,9 +226,13 @@ Result<void> run_key_verb(KeyFlags flags, KeyVerb verb) {
   TRY_ASSIGN(const cluster::ClusterSpec spec, load_admin_file(flags.file));
   if (!flags.node.empty()) TRY(cluster::check_address(flags.node));
   if (verb == unlock_nodes || flags.source == "passphrase") {
-    const auto find = verb == unlock_nodes ? find_passphrase : find_new_passphrase;
-    TRY_ASSIGN(flags.passphrase, find(flags.passphrase_file, "Passphrase of the nodes"));
-    if (flags.passphrase.empty())
+    constexpr const char* kQuestion = "Passphrase of the nodes";
+    if (verb == unlock_nodes) {
+      TRY_ASSIGN(flags.readings, find_passphrase(flags.passphrase_file, kQuestion));
+    } else {
+      TRY_ASSIGN(flags.passphrase, find_new_passphrase(flags.passphrase_file, kQuestion));
+    }
+    if (flags.passphrase.empty() && flags.readings.empty())
       return fail(Errc::not_configured,
                   "give the passphrase with --passphrase-file, CLAUDEFS_PASSPHRASE, or at a terminal");
   } else if (!flags.passphrase_file.empty()) {

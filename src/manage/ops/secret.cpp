@@ -10,6 +10,7 @@
 #include "admin/join_tokens.h"
 #include "base/cluster_secrets.h"
 #include "base/hex.h"
+#include "bootstrap/user_file.h"
 #include "cluster/formats.h"
 #include "manage/core/admin_access.h"
 #include "manage/local/process.h"
@@ -28,10 +29,10 @@ using runtime::Task;
 Result<void> replace_secret_in(const std::string& file, const std::string& before, const std::string& after) {
   std::error_code error;
   const std::string path = std::filesystem::weakly_canonical(file, error), temporary = path + ".new";
-  TRY_ASSIGN(std::string text, read_file(path));
+  TRY_ASSIGN(std::string text, bootstrap::read_user_file(path));
   if (const std::size_t at = text.find(before); at != text.npos) text.replace(at, before.size(), after);
   if (cluster::parse_spec(text).value_or(cluster::ClusterSpec()).secret != after)
-    return fail(Errc::invalid_argument, file + " must be UTF-8, and have the secret only once");
+    return fail(Errc::invalid_argument, file + " must have the secret only once");
   TRY(write_file(temporary, text, 0600));
   struct stat old{};
   if (::stat(path.c_str(), &old) != 0 || ::chown(temporary.c_str(), old.st_uid, old.st_gid) != 0 ||
