@@ -6,7 +6,9 @@ info:
   version: "1"
   description: >-
     Sizes are in bytes, and times in seconds since 1970. `x-role` is the least role that an operation needs.
-    Responses may have more fields than are listed. Requests with unknown fields are refused.
+    Responses may have more fields than are listed. Requests with unknown fields are refused. An empty optional
+    field means its default, and an unknown query parameter is ignored with a Warning header, unless either would widen
+    an act that cannot be undone, or skip a dry run.
   license: {name: MIT}
 servers: [{url: .}]
 security: [{token: []}, {cookie: []}]

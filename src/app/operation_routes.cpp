@@ -21,9 +21,18 @@ web::Route route_of(const Operation& operation, Context* context) {
                    .openapi = describe_route(operation)};
   if (const std::size_t open = route.path.find('{'); open != route.path.npos)
     route.path.erase(open + 1, route.path.find('}') - open - 1);
-  for (const Argument& argument : operation.arguments)
-    if (argument.in_request && !argument.is_subject && operation.route.has_body())
+  if (operation.route.is_paged()) route.parameters = {"q", "offset", "limit"};
+  const bool is_irreversible = !operation.warning.empty();
+  if (is_irreversible)
+    route.restrictions = {"id", "name", "path", "prefix", "site", "snapshot", "uid", "user"};
+  for (const Argument& argument : operation.arguments) {
+    if (!argument.in_request || argument.is_subject) continue;
+    if (operation.route.has_body())
       route.fields.push_back(field_of(argument));
+    else
+      route.parameters.push_back(argument.field());
+    if (is_irreversible || argument.is_restriction) route.restrictions.push_back(argument.field());
+  }
   return route;
 }
 

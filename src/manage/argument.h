@@ -21,6 +21,8 @@ struct Argument {
   Argument required() const { return with(&Argument::is_required, true); }
   Argument named(std::string_view name) const { return with(&Argument::field_name, name); }
   Argument one_of(std::string_view words) const { return with(&Argument::choices, words); }
+  // For OpenAPI only: `run` checks the value, and may accept further spellings.
+  Argument described_as(std::string_view words) const { return with(&Argument::described_choices, words); }
   Argument by_default(std::string_view text) const { return with(&Argument::fallback, text); }
   Argument within(u64 least, u64 most) const {
     return with(&Argument::min, least).with(&Argument::max, most);
@@ -30,6 +32,9 @@ struct Argument {
   Argument command_only() const { return with(&Argument::in_request, false); }
   Argument request_only() const { return with(&Argument::in_command, false); }
   Argument not_for_tenants() const { return with(&Argument::for_tenants, false); }
+  // Without it, the act is wider, and what it deletes or exposes cannot be taken back. A request therefore
+  // fails if it is empty, or misplaced in the query.
+  Argument restricts() const { return with(&Argument::is_restriction, true); }
   Argument as_subject() const { return with(&Argument::is_subject, true); }
 
   // These concern only the command line.
@@ -56,13 +61,13 @@ struct Argument {
   Type type = Type::text;
   std::string_view spelling;  // "--bytes", "-r,--recursive", or the operand "name"
   std::string_view help;
-  std::string_view field_name, choices, fallback, unit, excluded, needed;
+  std::string_view field_name, choices, described_choices, fallback, unit, excluded, needed;
   u64 min = 0, max = INT64_MAX;
   Parse parse = nullptr;
   Check check = nullptr;
   bool in_command = true, in_request = true, for_tenants = true;
   bool is_subject = false;  // it is Call::id, and the {segment} of the route
-  bool is_required = false, is_policy = false;
+  bool is_required = false, is_policy = false, is_restriction = false;
   bool allows_empty = false, has_variable = false, takes_one_word = false, splits_at_commas = false;
 };
 
@@ -77,6 +82,8 @@ inline Argument count(Name name, Name help) { return {Argument::Type::count, nam
 inline Argument size(Name name, Name help) { return Argument{Argument::Type::size, name, help}.in("bytes"); }
 inline Argument decimal(Name name, Name help) { return {Argument::Type::decimal, name, help}; }
 inline Argument subject(Name name, Name help) { return text(name, help).required().as_subject(); }
+// For a route that creates or changes.
+inline Argument create_only() { return flag("create_only", "fail with 409 if it exists").request_only(); }
 }  // namespace arg
 
 using Arguments = std::vector<Argument>;

@@ -92,7 +92,8 @@ Json describe_policy(const PolicyKey& row) {
 
 Json schema_of(const Argument& argument) {
   Json out = {{"type", "string"}};
-  if (!argument.choices.empty()) out["enum"] = split_words(argument.choices);
+  const std::string_view choices = argument.choices.empty() ? argument.described_choices : argument.choices;
+  if (!choices.empty()) out["enum"] = split_words(choices);
   if (argument.type == Argument::Type::texts) out = {{"type", "array"}, {"items", out}};
   if (argument.type == Argument::Type::flag) out["type"] = "boolean";
   if (argument.type == Argument::Type::decimal) out["type"] = "number";

@@ -49,25 +49,8 @@ Result<void> execute_command(const Operation& operation, Console& console, Call 
   return {};
 }
 
-// A change must not ignore a parameter that was meant to narrow it, such as a misspelled dry_run.
-Result<void> check_query_names(const Operation& operation, const Call& call) {
-  if (operation.route.method() == "GET") return {};
-  for (const auto& parameter : call.query) {
-    const std::string& name = parameter.first;
-    const auto is_it = [&name](const Argument& each) {
-      return each.in_request && !each.is_subject && each.field() == name;
-    };
-    const bool pages = operation.route.is_paged() && (name == "q" || name == "offset" || name == "limit");
-    if (!pages && std::ranges::none_of(operation.arguments, is_it))
-      return fail(Errc::invalid_argument,
-                  fmt::format("unknown query parameter '{}': see /api/v1/openapi.json", name));
-  }
-  return {};
-}
-
-// Moves query parameters into the body, and checks all values. An empty optional text stands for none.
+// Moves query parameters into the body, and checks all values. An empty optional text means its default.
 Result<void> complete_request(const Operation& operation, Call& call) {
-  TRY(check_query_names(operation, call));
   for (const Argument& argument : operation.arguments) {
     if (!argument.in_request || argument.is_subject) continue;
     const std::string field = argument.field();
@@ -80,15 +63,20 @@ Result<void> complete_request(const Operation& operation, Call& call) {
       if (!value) return named(value.error());
       call.body[field] = std::move(*value);
     }
+    if (call.body.contains(field) && call.body[field] == "" && !argument.is_required) {
+      if (argument.is_restriction)
+        return fail(Errc::invalid_argument,
+                    fmt::format("'{}' is empty: give a value, or leave it out", field));
+      call.body.erase(field);
+    }
     if (!call.body.contains(field)) {
       if (argument.is_required) return fail(Errc::invalid_argument, fmt::format("'{}' is missing", field));
       continue;
     }
     if (!argument.for_tenants && !call.user.tenant.empty())
       return fail(Errc::access_denied, fmt::format("only the cluster's administrators can set '{}'", field));
-    if (call.body[field] == "" && argument.is_required && !argument.allows_empty)
+    if (call.body[field] == "" && !argument.allows_empty)
       return fail(Errc::invalid_argument, fmt::format("'{}' is empty", field));
-    if (call.body[field] == "") continue;
     if (const Result<void> valid = check_argument(argument, call.body[field]); !valid)
       return named(valid.error());
   }

@@ -48,6 +48,9 @@ struct Route {
   std::vector<Field> fields;
   bool for_tenants = false;  // the handler confines a user who belongs to a tenant
   Json openapi{};            // its part of the description's `paths`, unless web/openapi.yaml has that
+  std::vector<std::string> parameters{};  // of its query. Others are ignored, with a warning
+  // Except these, in any spelling: ignoring one would widen an act that cannot be undone.
+  std::vector<std::string> restrictions{};
 };
 
 // Returns the segment that stands for {}, or an empty string, if the path is the route's.

@@ -58,6 +58,7 @@ class Gateway:
         with contextlib.closing(connection):
             connection.request(method, target, body and json.dumps(body), headers)
             response = connection.getresponse()
+            self.warning = response.getheader("Warning", "")
             return response.status, response.read()
 
     def operations(self):

@@ -289,11 +289,14 @@ Reply show_token(Context* context, Call call) {
 }
 
 Arguments rights_arguments() {
-  return {arg::texts("--volume", "a volume that it may mount; repeatable (default: all)").named("volumes"),
-          arg::flag("--read-only", "it may only read"),
+  return {arg::texts("--volume", "a volume that it may mount; repeatable (default: all)")
+              .named("volumes")
+              .restricts(),
+          arg::flag("--read-only", "it may only read").restricts(),
           arg::flag("--root", "its root is root here as well (default: nobody)"),
           arg::texts("--uid", "users whom it may act for, as 1000 or 1000-1999; repeatable (default: all)")
-              .named("uids")};
+              .named("uids")
+              .restricts()};
 }
 
 void add_token_operations(Table& table) {
@@ -349,7 +352,7 @@ void add_token_operations(Table& table) {
       {.route = {"POST /volumes/{volume}/client-tokens", "createVolumeToken", "NewVolumeToken"},
        .summary = "create a single-use token for a client of only this volume",
        .access = {Role::admin, Tenants::own_volume, Audit::always},
-       .arguments = {name, minutes, arg::flag("read_only", "it may only read"),
+       .arguments = {name, minutes, arg::flag("read_only", "it may only read").restricts(),
                      arg::flag("root", "its root is root, but cannot release holds or bypass governance")},
        .run = post_volume_token});
   table.add({.route = {"POST /volumes/{volume}/clients/revoke", "revokeVolumeClients"},

@@ -119,8 +119,7 @@ Reply add_silence(Context* context, Call call) {
   events::AddSilence op{
       {.kind = text_of(call, "kind"), .node = node_option(call), .reason = text_of(call, "reason")}};
   events::Silence& silence = op.silence;
-  if (call.text("kind") == "" ||
-      silence.kind.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") != std::string::npos)
+  if (silence.kind.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") != std::string::npos)
     co_return fail(Errc::invalid_argument,
                    "a kind is a word such as node_down: `claudefs alert list` shows them");
   if (call.flag("all") == (!silence.kind.empty() || silence.node != NodeId{}))

@@ -86,6 +86,11 @@ Result<meta::SetExport> export_operation_of(const Call& call) {
 Reply check_and_store_export(Context* context, Call call) {
   const meta::SetExport set = co_await export_operation_of(call);
   if (!set.to.directory.empty()) co_await check_export_directory(*context->files, set.to.directory);
+  if (call.flag("create_only"))
+    for (const meta::Export& one : (co_await context->router.call(ShardId{0}, meta::ListExports())).all)
+      if (one.volume == set.to.volume && one.directory == set.to.directory)
+        co_return fail(Errc::exists,
+                       fmt::format("{} is exported already: edit that export", access::nfs::path_of(one)));
   co_await store_export(context->router, set);
   const std::string security = text_of(call, "sec"), best = security.substr(0, security.find_first_of(",:"));
   context->show(fmt::format("mount -t nfs {}HOST:{} /mnt        # HOST: any NFS gateway\n",
@@ -127,7 +132,7 @@ void add_export_operations(Table& table) {
        .access = changes,
        .arguments =
            {place, arg::texts("--to", "who may mount it: 10.0.0.0/8, 2001:db8::/32 or an address").required(),
-            arg::flag("--ro", "they may only read").named("read_only"),
+            arg::flag("--ro", "they may only read").named("read_only").restricts(),
             arg::texts("--ro-to", "further networks, which may only read").named("read_only_to"),
             arg::text(
                 "--client-ports",
@@ -141,7 +146,11 @@ void add_export_operations(Table& table) {
             arg::text("--sec", "security flavors: sys, krb5, krb5i or krb5p, or several, the best first")
                 .by_default("sys")
                 .command_only(),
-            arg::texts("security", "flavors: sys, krb5, krb5i or krb5p, the best first").request_only()},
+            arg::texts("security", "flavors: sys, krb5, krb5i or krb5p, the best first")
+                .described_as("sys|krb5|krb5i|krb5p")
+                .request_only()
+                .restricts(),
+            arg::create_only().restricts()},
        .run = put_export,
        .accepts = ClusterFile::any});
   table.add({.command = "export list",

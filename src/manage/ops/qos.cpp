@@ -48,6 +48,10 @@ Reply set_qos(Context* context, Call call) {
   meta::SetQos op{static_cast<meta::QosScope>(scope - scopes.begin()), text_of(call, "name"), {}};
   for (const QosOption& option : kQosOptions)
     if (const auto value = call.number(option.field)) op.changes[option.setting] = static_cast<u64>(*value);
+  if (call.flag("create_only"))
+    for (const qos::RuleStatus& each : (co_await context->router.call(ShardId{0}, qos::GetStatus())).rules)
+      if (each.rule.scope == op.scope && each.rule.name == op.name)
+        co_return fail(Errc::exists, "there is such a rule already: edit that one");
   co_await context->router.call(ShardId{0}, std::move(op));
   if (context->console == nullptr) co_return Json::object();
   co_return co_await list_qos(context, std::move(call));
@@ -123,7 +127,7 @@ void add_qos_operations(Table& table) {
              .route = {"PATCH /qos", "changeQosRule"},
              .summary = "add or change a QoS rule; 0 removes a setting",
              .access = changes,
-             .arguments = scope + qos_settings(),
+             .arguments = scope + qos_settings() + Arguments{arg::create_only()},
              .run = set_qos,
              .prepare = choose_qos_scope});
   table.add({.command = "qos clear",

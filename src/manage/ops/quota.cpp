@@ -200,6 +200,10 @@ runtime::Task<Result<void>> count_quota_directory(Context* context, QuotaSubject
 Reply change_limits(Context* context, QuotaSubject subject, Call call) {
   QuotaTable table = co_await client::read_quotas(context->router);
   meta::QuotaLimits limits = table[subject].limits;
+  if (call.flag("create_only") &&
+      (limits.hard.bytes | limits.hard.inodes | limits.soft.bytes | limits.soft.inodes) != 0)
+    co_return fail(Errc::exists,
+                   fmt::format("this {} has a quota already: edit that one", text_of(call, "kind")));
   limits.hard.bytes = call.number("limit_bytes").value_or(limits.hard.bytes);
   limits.hard.inodes = call.number("limit_inodes").value_or(limits.hard.inodes);
   limits.soft.bytes = call.number("soft_bytes").value_or(limits.soft.bytes);
@@ -361,7 +365,7 @@ void add_quota_operations(Table& table) {
              .route = {"PATCH /volumes/{volume}/quota", "changeQuota"},
              .summary = "limit a volume, or a user, group or directory in it; 0 removes a limit",
              .access = changes,
-             .arguments = subject + limits,
+             .arguments = subject + limits + Arguments{arg::create_only()},
              .run = set_quota_limits,
              .prepare = prepare_quota_change,
              .accepts = ClusterFile::any});

@@ -316,7 +316,8 @@ void add_retention_operations(Table& table) {
                      arg::text("--until", "2033-12-31 (the end of that day, UTC) or 2033-12-31T12:00:00Z"),
                      arg::text("--mode",
                                "governance: root can shorten it; compliance: nobody can; default: as it is, "
-                               "or governance"),
+                               "or governance")
+                         .described_as("governance|compliance"),
                      bypass, arg::flag("clear", "end a governance period").request_only(),
                      arg::flag("legal_hold", "place or release a legal hold").request_only()},
        .warning = "Nobody can shorten a compliance period.",

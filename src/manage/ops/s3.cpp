@@ -240,8 +240,8 @@ void add_s3_operations(Table& table) {
        .access = changes,
        .arguments =
            {arg::text("--user", "whom it acts as: NAME, UID or UID:GID").required(),
-            arg::texts("--bucket", "restrict it to this bucket; repeatable").named("buckets"),
-            arg::flag("--read-only", "forbid all changes"),
+            arg::texts("--bucket", "restrict it to this bucket; repeatable").named("buckets").restricts(),
+            arg::flag("--read-only", "forbid all changes").restricts(),
             arg::text("--new-buckets",
                       "VOLUME[/DIRECTORY] for buckets that it creates, if the user may write there; or off")
                 .by_default(meta::kDefaultVolumeName)},

@@ -1,6 +1,7 @@
 // Volumes that are paired with other clusters. docs/sites.md
 #include "admin/join_tokens.h"
 #include "base/units.h"
+#include "base/user_text.h"
 #include "manage/core/admin_access.h"
 #include "manage/local/process.h"
 #include "manage/operation.h"
@@ -98,8 +99,8 @@ Reply create_pair_token(Context* context, Call call) {
 }
 
 Reply create_pair(Context* context, Call call) {
-  site::PairRequest request{text_of(call, "address"), text_of(call, "token"), call.id,
-                            call.flag("read_only")};
+  const std::string token = co_await decode_user_text(text_of(call, "token"));  // perhaps from $(cat FILE)
+  site::PairRequest request{text_of(call, "address"), token, call.id, call.flag("read_only")};
   request.bandwidth = static_cast<u64>(call.number("bandwidth").value_or(0));
   request.ids.users = co_await site::parse_id_ranges(text_of(call, "uid_map"));
   request.ids.groups = co_await site::parse_id_ranges(text_of(call, "gid_map"));
@@ -269,7 +270,7 @@ void add_site_operations(Table& table) {
        .route = {"POST /site-tokens", "createPairToken", "SiteToken"},
        .summary = "create a token with which another site can pair once, within an hour",
        .access = changes,
-       .arguments = {arg::text("--volume", "only this volume; else the token's holder chooses"),
+       .arguments = {arg::text("--volume", "only this volume; else the token's holder chooses").restricts(),
                      arg::text("--conduit", "HOST:PORT of a relay that both sites dial").may_be_empty()},
        .run = create_pair_token});
   table.add(
@@ -332,10 +333,11 @@ void add_site_operations(Table& table) {
        .route = {"POST /volumes/{volume}/sites/promote", "promotePair", "PromotedPairs"},
        .summary = "make a read-only replica writable",
        .access = changes,
-       .arguments =
-           {volume, peer,
-            arg::flag("--from-recovery-point",
-                      "also pause the pair and restore its recovery point; a snapshot keeps what is newer")},
+       .arguments = {volume, peer,
+                     arg::flag(
+                         "--from-recovery-point",
+                         "also pause the pair and restore its recovery point; a snapshot keeps what is newer")
+                         .restricts()},
        .run = promote_pair});
   table.add({.command = "site unpair",
              .route = {"POST /volumes/{volume}/sites/unpair", "deletePair", "Unpaired"},

@@ -54,8 +54,6 @@ Result<void> check_store_credentials(const Call& call) {
 // Never uses the gateway's own files or credentials.
 Result<StoreAccess> store_access_of(const Call& call) {
   TRY(check_store_credentials(call));
-  if (call.text("bucket_in") == "")
-    return fail(Errc::invalid_argument, "'bucket_in' must be any, path or host");
   TRY_ASSIGN(StoreAccess access, check_store_flags(store_flags_of(call)));
   access.authorities = text_of(call, "ca_certificates");
   access.credentials = store_credentials_of(call);

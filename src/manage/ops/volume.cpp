@@ -32,6 +32,9 @@ Arguments policy_arguments(bool of_a_new_volume) {
     Argument& field = all.emplace_back(arg::text(row.key, row.help).named(row.key).request_only());
     field.for_tenants = row.who == PolicyKey::tenants_too;
     field.is_policy = true;
+    field.is_restriction = row.fixed_at_creation;
+    const auto is_placeholder = [](char c) { return c >= 'A' && c <= 'Z'; };
+    if (std::ranges::none_of(row.syntax, is_placeholder)) field.described_choices = row.syntax;
   }
   return all;
 }

@@ -12,9 +12,6 @@ namespace {
 constexpr u64 kMaxPageSize = 1000;
 constexpr int kMaxJsonDepth = 32;
 
-// An empty one of these would select a whole volume, or all of them.
-constexpr std::string_view kSelectingFields[] = {"path", "site", "snapshot", "volume"};
-
 bool has_text(const Json& item, const std::string& wanted) {
   if (item.is_structured())
     return std::any_of(item.begin(), item.end(), [&](const Json& value) { return has_text(value, wanted); });
@@ -97,8 +94,6 @@ Result<Json> parse_body(std::string_view text, const std::vector<Field>& fields)
       return fail(Errc::invalid_argument, fmt::format("unknown field '{}': see /api/v1/openapi.json", name));
     if (const char* wanted = type_error(value, field->type))
       return fail(Errc::invalid_argument, fmt::format("'{}' must be {}", name, wanted));
-    if (value == "" && std::ranges::count(kSelectingFields, name) != 0)
-      return fail(Errc::invalid_argument, fmt::format("'{}' is empty: give a value, or leave it out", name));
   }
   for (const Field& field : fields)
     if (field.required && !body.contains(field.name))

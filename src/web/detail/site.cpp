@@ -3,9 +3,11 @@
 #include <fmt/format.h>
 
 #include "base/log.h"
+#include "base/user_text.h"
 #include "web/detail/assets.h"
 #include "web/detail/audit_log.h"
 #include "web/detail/tokens.h"
+#include "web/detail/unknown_parameters.h"
 #include "web/detail/user_routes.h"
 
 namespace claudefs::web {
@@ -116,16 +118,8 @@ Reply read_json(const Request& request, const std::vector<Field>& fields) {
   const std::string text = co_await http::read_all(request.body);
   if (!text.empty() && !request.header("content-type").starts_with("application/json"))
     co_return fail(Errc::invalid_argument, "send the body with Content-Type: application/json");
-  co_return parse_body(text, fields);
-}
-
-// The site's own changes have no parameters, and must not ignore one such as dry_run.
-Reply run_without_query(std::function<Reply(Call)> handler, Call call) {
-  if (!call.query.empty())
-    co_return fail(
-        Errc::invalid_argument,
-        fmt::format("unknown query parameter '{}': see /api/v1/openapi.json", call.query.begin()->first));
-  co_return co_await handler(std::move(call)).result();
+  const std::string decoded = co_await decode_user_text(text);  // it may come from a file
+  co_return parse_body(decoded, fields);
 }
 
 std::string source_of(const Request& request) { return request.peer.substr(0, request.peer.rfind(':')); }
@@ -143,7 +137,11 @@ class SiteImpl final : public Site {
         oidc_(std::move(oidc)) {
     for (Route& route : user_routes(users, sessions_)) add_own_route(std::move(route));
     for (Route& route : tokens_.routes()) add_own_route(std::move(route));
-    routes_.push_back({"GET", "/audit", Role::admin, std::bind_front(&SiteImpl::list_audit, this)});
+    add_own_route({.method = "GET",
+                   .path = "/audit",
+                   .role = Role::admin,
+                   .handler = std::bind_front(&SiteImpl::list_audit, this),
+                   .parameters = {"since", "user", "outcome", "path"}});
   }
 
   Task<Response> handle(Request request) override {
@@ -165,7 +163,7 @@ class SiteImpl final : public Site {
 
  private:
   void add_own_route(Route route) {
-    if (route.method != "GET") route.handler = std::bind_front(run_without_query, std::move(route.handler));
+    if (route.method == "GET") route.parameters.insert(route.parameters.end(), {"q", "offset", "limit"});
     routes_.push_back(std::move(route));
   }
 
@@ -210,35 +208,44 @@ class SiteImpl final : public Site {
       path_exists = path_exists || id;
       if (!id || route.method != request.method) continue;
       Call call{*user, *id, request.query, Json::object()};
-      if (route.method != "GET")
-        co_return json_response(co_await run_change(route, request, std::move(call)));
-      co_await check_access(request, *user, route);
-      co_return json_response(co_await route.handler(std::move(call)));
+      const http::Fields unknown = take_unknown_parameters(route, call.query);
+      const Json reply =
+          co_await (route.method == "GET" ? run_read(route, request, std::move(call))
+                                          : run_change(route, request, std::move(call), unknown));
+      Response response = json_response(reply);
+      if (!unknown.empty()) response.headers.emplace_back("Warning", warning_about(unknown));
+      co_return response;
     }
     co_return error_response({Errc::not_found, "no such operation: see /api/v1/openapi.json"},
                              path_exists ? 405 : 404);
   }
 
+  static Reply run_read(const Route& route, const Request& request, Call call) {
+    co_await check_access(request, call.user, route);
+    co_return co_await route.handler(std::move(call)).result();
+  }
+
   // The record is written before the change, so that neither a crash nor a full disk can hide one.
-  Reply run_change(const Route& route, const Request& request, Call call) {
+  Reply run_change(const Route& route, const Request& request, Call call, http::Fields unknown) {
     Json record = record_of(request, call.user);
     if (const Result<void> allowed = check_access(request, call.user, route); !allowed) {
       co_await record_outcome(std::move(record), "denied", allowed.error().text);
       co_return fail(allowed.error());
     }
     call.body = co_await read_json(request, route.fields);
-    for (const Field& field : route.fields)
-      if (call.query.contains(field.name))  // it would be ignored, and the change would be wider than meant
-        co_return fail(Errc::invalid_argument, fmt::format("'{}' belongs in the body", field.name));
     Json& arguments = record["arguments"];
-    for (const auto& [name, value] : call.query) arguments[name] = value;
+    for (const auto& [name, value] : request.query) arguments[name] = value;
     arguments.update(call.body);
     for (const Field& field : route.fields)
       if (field.type == Field::secret && arguments.contains(field.name)) arguments[field.name] = "(hidden)";
     if (const Result<void> written = co_await audit_.append(record).result(); !written)
       co_return fail(Errc::unavailable,
                      "nothing was changed, because the audit log cannot be written: " + written.error().text);
-    Result<Json> result = co_await route.handler(std::move(call)).result();
+    Result<Json> result;
+    if (const Result<void> ignorable = check_ignorable(route, unknown); !ignorable)
+      result = fail(ignorable.error());
+    else
+      result = co_await route.handler(std::move(call)).result();
     std::string error = result ? "" : result.error().text;
     if (result && route.path == "/api-tokens") arguments["id"] = (*result)["id"];
     co_await record_outcome(std::move(record), result ? "done" : "failed", std::move(error));

@@ -32,7 +32,11 @@ struct WebSite : ::testing::Test {
                           "/things/{}",
                           Role::operator_,
                           std::bind_front(count_change, &changes),
-                          {{"n", Field::number}}}});
+                          {{"n", Field::number}},
+                          false,
+                          {},
+                          {},
+                          {"older_than"}}});
   }
   unsigned send(const char* method, const std::string& path, std::string body = "",
                 http::Fields headers = {}) {
@@ -46,6 +50,7 @@ struct WebSite : ::testing::Test {
                           .body = [&body] { return piece_of(std::exchange(body, "")); }};
     const http::Response response = sim::run(world, node, site->handle(std::move(request))).value();
     reply = Json::parse(response.body.text());
+    warning = http::Fields(response.headers.begin(), response.headers.end())["Warning"];
     return response.status;
   }
   unsigned sign_in(const char* name, const char* password = kPassword) {
@@ -57,6 +62,7 @@ struct WebSite : ::testing::Test {
     return send("POST", "/things/a", R"({"n":1})", std::move(headers));
   }
 
+  std::string warning;
   sim::World world{1};
   sim::Node& node = world.add_node("gateway");
   Users users{node, "/state", 2};
@@ -231,13 +237,6 @@ TEST_F(WebSite, AuditsFailedSignInsAtALimitedRate) {
   EXPECT_FALSE(to_text(reply).contains("mistyped"));
 }
 
-TEST_F(WebSite, RefusesAFieldInTheQuery) {
-  sign_in("admin");
-  query = {{"n", "1"}};
-  EXPECT_EQ(send("POST", "/things/a"), 400u);
-  EXPECT_EQ(changes, 0);
-}
-
 TEST_F(WebSite, DoesNotQueueSignInsWithoutBound) {
   Sessions sessions(node, users);
   std::vector<runtime::Task<Result<User>>> checks(kMaxPendingChecks + 1);
@@ -296,9 +295,21 @@ TEST(WebBody, ChecksTheTypeOfEachField) {
   EXPECT_TRUE(parse_shallow(std::string(100'000, '[') + std::string(100'000, ']')).is_null());
 }
 
-TEST(WebBody, RefusesAnEmptySelection) {
-  EXPECT_FALSE(parse_body(R"({"path":""})", {{"path"}}));
-  EXPECT_TRUE(parse_body(R"({"prefix":""})", {{"prefix"}}));
+TEST_F(WebSite, WarnsOfUnknownParametersUnlessIgnoringOneWouldDoHarm) {
+  sign_in("admin");
+  EXPECT_EQ(change(), 200u);
+  EXPECT_EQ(warning, "");
+  query = {{"dry_run", "false"}, {"n", "2"}, {"x\"\r\n", ""}};
+  EXPECT_EQ(change(), 200u);
+  EXPECT_EQ(warning, R"(299 - "unknown query parameters were ignored: dry_run, n, x???")");
+  for (const char* name : {"dry_run", "dry-run", "DryRun", "preview", "older_than", "olderThan"}) {
+    query = {{name, ""}};
+    EXPECT_EQ(change(), 400u) << name;
+  }
+  EXPECT_EQ(changes, 2);
+  query = {{"dry_run", "true"}, {"limit", "1"}, {"user", "admin"}};
+  EXPECT_EQ(send("GET", "/audit"), 200u);
+  EXPECT_TRUE(warning.ends_with(": dry_run\"")) << warning;
 }
 
 TEST(WebOidc, SaysWhyClaimsGrantNoRole) {
