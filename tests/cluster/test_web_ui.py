@@ -5,7 +5,7 @@ from pathlib import Path
 
 from gateway import Gateway, browse, light_load, need_browser
 from identity_provider import IdentityProvider
-from lib import IS_ROOT, Playground, check, free_ports, must
+from lib import IS_ROOT, Playground, check, claudefs, free_ports, must
 from site_tools import conflicts, wait_for_sync
 from snapshot_tools import admin
 from stores import Store
@@ -97,8 +97,37 @@ def tenants_and_qos(work: str) -> None:
     pg.destroy()
 
 
+def careful_forms(work: str) -> None:
+    pg = Playground(work, "forms", nodes=1, size="1GiB", mount=False).up()
+    pg.wait_level()
+    for line in ("volume create lab index=on", "snapshot create lab@monday", "tenant create clinic --inodes 900",
+                 "export add lab --to 127.0.0.1 --ro --sec krb5p", "quota set --volume lab --user 1 --inodes 500",
+                 "qos set --volume lab --max-ops 5000", "qos set --tenant clinic --weight 50",
+                 "s3 bucket add results lab/results", "s3 key create --user 7:8 --bucket results"):
+        admin(pg, *line.split())
+    token = admin(pg, "client", "token", "--name", "gpu-17").out.split()[0]
+    must([claudefs(), "enroll", pg.address(1), "--token", token, "--out", Path(work, "gpu-17.toml")])
+    admin(pg, "qos", "set", "--client", "gpu-17", "--weight", "50")
+    web = Gateway(pg).sign_in()
+    web.api("POST", "/users", name="ann", role="admin", password="another long password", tenant="clinic")
+    web.sign_in("ann", "another long password").api("POST", "/api-tokens", name="backup", role="viewer")
+    web.sign_in()
+
+    def settings() -> list[object]:
+        lines = ("export list", "s3 bucket list", "tenant list", "volume list", "quota show --volume lab --user 1")
+        rules = [rule["max_ops"] for rule in web.api("GET", "/qos")["items"]]
+        return [rules, web.api("GET", "/users"), *(admin(pg, *line.split()).out for line in lines)]
+
+    before = settings()
+    with pg.fresh_mount(volume="lab"):
+        browse(web, "forms")
+    for old, new in zip(before, settings(), strict=True):
+        check(old == new, f"a form that creates has changed\n{old}\nto\n{new}")
+    pg.destroy()
+
+
 def run(context):
     need_browser()
-    for step in (one_cluster, tenants_and_qos, two_sites):
+    for step in (one_cluster, tenants_and_qos, careful_forms, two_sites):
         if not context.only or step.__name__ in context.only:
             step(context.work)

@@ -22,6 +22,9 @@ export function Input({ label, ...rest }: { label: string } & InputHTMLAttribute
   );
 }
 
+// For a whole number. An input of type "number" would silently drop other keys.
+export const digitsOnly = { inputMode: "numeric", pattern: "\\d+", title: "Digits only" } as const;
+
 export function Select(props: { label: string; name: string; options: Record<string, string>; initial?: string }) {
   return (
     <label>

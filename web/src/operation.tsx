@@ -14,6 +14,7 @@ interface Props<Result> extends ButtonProps {
   route: string; // such as "DELETE /volumes/{volume}"
   at?: string | number; // what stands for {volume}. Without it the form asks
   given?: Arguments; // sent, but not asked for
+  creates?: boolean; // with a route that also changes: the server then refuses what exists
   current?: object; // the values that the fields start with. A PATCH sends only those that were changed
   only?: Dependent<string[]>; // for operations that serve several buttons
   first?: string[]; // in this order; the other optional fields go under "More options"
@@ -47,7 +48,7 @@ function useAsked(
   const isFixed = ({ name, policy }: Argument) =>
     operation.method === "PATCH" && policy && policies.some(({ key, fixed }) => key === name && fixed);
   const asked = operation.arguments.filter(
-    (each) => !(each.name in given) && (each.tenants || !isTenant) && !isFixed(each),
+    (each) => !(each.name in given) && each.name !== "create_only" && (each.tenants || !isTenant) && !isFixed(each),
   );
   const name = subjectIn(operation.path);
   if (!name || at !== undefined) return asked;
@@ -83,7 +84,7 @@ function OperationForm<Result>(props: Props<Result> & { operation: Schema["Opera
     const entered = Object.fromEntries(asked.map((each) => [each.name, sentValue(each)]));
     if (isPatch && asked.length > 0 && asked.every(({ name, required }) => required || entered[name] === undefined))
       throw new Error("No setting was changed.");
-    const sent = { ...entered, ...props.given };
+    const sent: Arguments = { ...entered, ...props.given, create_only: props.creates };
     const result = await send<Result>(operation, props.at ?? sent[subjectIn(operation.path) ?? ""], sent);
     return props.done?.(result, sent);
   }

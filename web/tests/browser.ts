@@ -121,7 +121,7 @@ async function shoot(name: string) {
 // A number with a unit is written "1.5 GiB", and a switch "on" or "off".
 async function fill(fields: Record<string, string>) {
   for (const [name, value] of Object.entries(fields)) {
-    const type = await field(name).evaluate((input: HTMLInputElement) => input.type);
+    const type = await field(name).evaluate((input: HTMLInputElement) => (input.inputMode ? "number" : input.type));
     if (!(await field(name).isVisible())) await page.getByText("More options").click();
     const [number = "", unit] = value.split(" ");
     if (type === "select-one") await field(name).selectOption(value);
@@ -787,6 +787,101 @@ async function tenantAdminInDarkModeOnAPhone() {
   await see("User name");
 }
 
+// Key by key, because a browser may drop some.
+async function type(name: string, text: string) {
+  await field(name).clear();
+  await field(name).pressSequentially(text);
+}
+
+const isRefused = (name: string) => field(name).evaluate((input: HTMLInputElement) => !input.validity.valid);
+
+async function amountsAreReadAsTypedOrRefused() {
+  await signInAt("#/volumes/lab");
+  await press("Set quota");
+  await fill({ "limit_bytes-unit": "B" });
+  for (const [name, texts] of Object.entries({
+    limit_inodes: ["1e3", "1,000", "1.000", "1 000", "-5", " ", "9007199254740993", "1M"],
+    limit_bytes: ["0.4", "10G", "2,5"],
+  }))
+    for (const text of texts) {
+      await type(name, text);
+      assert(await isRefused(name), `${text} is accepted as ${await field(name).inputValue()}`);
+    }
+  await submit({ "limit_bytes-unit": "TiB" });
+  await shoot("amount-refused");
+  await type("limit_bytes", "2.5");
+  await type("limit_inodes", " 1000000");
+  const patch = page.waitForRequest((sent) => sent.method() === "PATCH");
+  await confirm();
+  assert.deepEqual((await patch).postDataJSON(), { kind: "volume", limit_bytes: 2.5 * 2 ** 40, limit_inodes: 1e6 });
+  await press("Edit");
+  await fill({ trash: "TIME", snapshots: "INTERVAL:COUNT,..." });
+  for (const name of ["trash-value", "snapshots-value-every-0", "snapshots-value-keep-0"]) {
+    await type(name, "1,5");
+    assert(await isRefused(name), `${name} accepts 1,5`);
+  }
+  await shoot("policy-refused");
+  await page.keyboard.press("Escape");
+  await follow("Search", tabs);
+  await page.getByLabel("Question").selectOption("stale");
+  await type("days", "1y");
+  assert(await isRefused("days"));
+  await shoot("search-refused");
+}
+
+async function seeRefusal(name: string, fields: Record<string, string>) {
+  await submit(fields);
+  await page
+    .getByRole("dialog")
+    .getByRole("alert")
+    .getByText(/already|exists|taken/)
+    .waitFor();
+  await shoot(`exists-${name}`);
+  await page.keyboard.press("Escape");
+}
+
+// The scenario then checks that nothing has changed.
+async function creatingNeverReplaces() {
+  await visitVolume("lab", "Mounts and exports");
+  await press("New export");
+  await seeRefusal("export", { path: "lab/", to: "127.0.0.2" });
+  await press("New bucket");
+  await seeRefusal("bucket", { name: "results", place: "lab/other" });
+  await follow("Quotas", tabs);
+  await press("New quota", card("Users"));
+  await seeRefusal("quota", { id: "daemon", limit_inodes: "7" });
+  await follow("Snapshots", tabs);
+  await press("Take snapshot");
+  await seeRefusal("snapshot", { name: "monday" });
+  for (const [section, tab, noun, fields] of [
+    ["Volumes", "", "volume", { name: "lab" }],
+    ["Performance", "Quality of service", "rule", { scope: "volume", name: "lab", max_ops: "7" }],
+    ["Administration", "Tenants", "tenant", { name: "clinic", limit_inodes: "7" }],
+    ["Administration", "Users", "user", { ...tenantAdmin, role: "viewer" }],
+  ] as const) {
+    await visit(section, tab);
+    await press(`New ${noun}`);
+    await seeRefusal(noun, fields);
+  }
+}
+
+async function deletingListsWhatGoes() {
+  const ofVolume = ["1 snapshot: monday", "1 NFS export: /lab", "daemon (1)", "1 QoS rule", "1 S3 bucket: results"];
+  for (const [section, tab, name, verb, texts] of [
+    ["Volumes", "", "lab", "Delete", [...ofVolume, "1 mount"]],
+    ["Administration", "Tenants", "clinic", "Delete", ["1 QoS rule", "1 user: ann", "1 API token: backup"]],
+    ["Administration", "Users", "ann", "Delete", ["1 API token: backup"]],
+    ["Access", "S3 buckets", "results", "Remove", ["1 access key: CFS"]],
+    ["Access", "Clients", "gpu-17", "Revoke", ["1 QoS rule"]],
+  ] as const) {
+    await visit(section, tab);
+    await press(verb, row(name));
+    for (const hasText of texts) await page.getByRole("dialog").getByRole("listitem").filter({ hasText }).waitFor();
+    await shoot(`delete-${name}`);
+    await page.keyboard.press("Escape");
+  }
+}
+
 async function alertsNameTheProblem() {
   await signInAt("#/alerts");
   await page.getByRole("article").filter({ hasText: settings.problem }).first().waitFor();
@@ -818,6 +913,7 @@ const parts: Record<string, (() => Promise<void>)[]> = {
   outage: [outageInDarkModeAndOnAPhone],
   sites: [sitesAndConflicts, pairing, retention],
   tenants: [tenants, qosRules, tenantAdminInDarkModeOnAPhone],
+  forms: [amountsAreReadAsTypedOrRefused, creatingNeverReplaces, deletingListsWhatGoes],
   diagnosis: [alertsNameTheProblem],
 };
 try {

@@ -21,26 +21,32 @@ const scales: Record<string, [Units, string]> = {
 interface AmountProps extends Omit<ControlProps<[string, string]>, "initial" | "onChange"> {
   units: Record<string, string>; // the text of each unit
   initial: [string, string]; // the number and its unit
-  min?: (unit: string) => number;
-  max?: (unit: string) => number | undefined;
-  step: "any" | 1;
-  onChange: (number: string, unit: string) => void;
+  check: (number: string, unit: string) => string | undefined; // why a plain number is refused
+  onChange: (number: string, unit: string) => void; // with "" while it is refused
 }
 
-function Amount({ units, initial, min, max, onChange, ...rest }: AmountProps) {
+// Not an input of type "number": browsers drop the keys that they do not expect, which makes 1 of 1M and 25 of 2,5.
+function Amount({ units, initial, check, onChange, ...rest }: AmountProps) {
   const [[number, unit], setState] = useState(initial);
+  function problemOf(typed: string, unit: string) {
+    if (typed === "" || (typed === initial[0] && unit === initial[1])) return "";
+    if (!/^(\d+|\d*\.\d+)$/.test(typed.trim())) return "Write digits only, with a point before any decimals.";
+    return check(typed.trim(), unit) ?? "";
+  }
   function update(number: string, unit: string) {
     setState([number, unit]);
-    onChange(number, unit);
+    onChange(problemOf(number, unit) ? "" : number.trim(), unit);
   }
+  const problem = problemOf(number, unit);
   const options = Object.entries(units);
   return (
     <span className="amount">
       <input
         {...rest}
-        type="number"
-        min={min?.(unit) ?? 0}
-        max={max?.(unit)}
+        ref={(input) => input?.setCustomValidity(problem)}
+        inputMode="decimal"
+        autoComplete="off"
+        aria-invalid={!!problem}
         value={number}
         onChange={(event) => update(event.target.value, unit)}
       />
@@ -60,10 +66,12 @@ function Amount({ units, initial, min, max, onChange, ...rest }: AmountProps) {
       ) : (
         units[unit] && <span className="muted">{units[unit]}</span>
       )}
+      {problem && <small className="refusal">{problem}</small>}
     </span>
   );
 }
 
+const wholeNumber = "Write a whole number, without separators.";
 const namesOf = (units: Units) => Object.fromEntries(Object.keys(units).map((name) => [name, name]));
 
 interface QuantityProps extends ControlProps<number> {
@@ -79,19 +87,24 @@ export function Quantity({ unit = "", min = 0, max, decimal, initial, onChange, 
   const factor = (name: string) => units[name] ?? 1;
   const exact = Object.keys(units).filter((name) => initial && initial % factor(name) === 0);
   const shown = exact.at(-1) ?? usual;
-  // 0 means "no limit", so a small amount must not be rounded to it.
-  const whole = (value: number) => (value > 0 ? Math.max(1, Math.round(value)) : 0);
+  const sentValue = (number: string, name: string) =>
+    decimal ? Number(number) : Math.round(Number(number) * factor(name));
+  function check(number: string, name: string) {
+    const [typed, value] = [Number(number) * factor(name), sentValue(number, name)];
+    if (!decimal && factor(name) === 1 && number.includes(".")) return wholeNumber;
+    // 1.1 GiB is close enough to whole bytes. 0.1 days is not to whole hours, and 0 would mean "no limit".
+    if (Math.abs(value - typed) > typed / 1000) return `This is not a whole number of ${unit}.`;
+    if (value < min) return `The least is ${min} ${unit}`.trim();
+    if (max !== undefined && value > max && max <= Number.MAX_SAFE_INTEGER) return `The most is ${max} ${unit}`.trim();
+    if (value >= 2 ** 63 || Number(number) > Number.MAX_SAFE_INTEGER) return "This is too large.";
+  }
   return (
     <Amount
       {...rest}
       units={namesOf(units)}
       initial={[initial === undefined ? "" : `${initial / factor(shown)}`, shown]}
-      min={(name) => min / factor(name)}
-      max={(name) => (max === undefined ? undefined : max / factor(name))}
-      step={decimal || Object.keys(units).length > 1 ? "any" : 1}
-      onChange={(number, name) =>
-        onChange(number === "" ? undefined : decimal ? Number(number) : whole(Number(number) * factor(name)))
-      }
+      check={check}
+      onChange={(number, name) => onChange(number === "" ? undefined : sentValue(number, name))}
     />
   );
 }
@@ -99,14 +112,14 @@ export function Quantity({ unit = "", min = 0, max, decimal, initial, onChange, 
 // For values that the API takes as text, such as 7d or 10GiB.
 function Suffixed(props: ControlProps<string> & { units: Record<string, string>; usual: string }) {
   const { units, usual, initial, onChange, ...rest } = props;
-  const [, number = "", suffix] = /^(\d+) ?(.*)$/.exec(initial ?? "") ?? [];
+  const [, number = "", suffix] = /^([\d.]+) ?(.*)$/.exec(initial ?? "") ?? [];
   const unit = suffix ?? usual;
   return (
     <Amount
       {...rest}
       units={{ ...units, [unit]: units[unit] ?? unit }}
       initial={[number, unit]}
-      step={1}
+      check={(number) => (number.includes(".") ? wholeNumber : undefined)}
       onChange={(number, unit) => onChange(number === "" ? undefined : number + unit)}
     />
   );

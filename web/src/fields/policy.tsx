@@ -1,6 +1,7 @@
 // The input for a volume policy, which takes fixed words (`choices`), free forms (`patterns`), or both.
 import { type ComponentType, useState } from "react";
 import type { Schema } from "../api";
+import { digitsOnly } from "../form";
 import { Days, Duration, Size } from "./amounts";
 import { Choice, type ControlProps, Switch, Text } from "./controls";
 
@@ -30,7 +31,7 @@ function Schedule({ name, initial = "1d:7", onChange }: ControlProps<string>) {
           keep{" "}
           <Text
             name={`${name}-keep-${key}`}
-            type="number"
+            {...digitsOnly}
             required
             initial={keep}
             onChange={(keep) => change(key, { keep })}

@@ -1,5 +1,6 @@
 import { useContext } from "react";
 import { request, roles, type Schema, UserContext, useIsClusterAdmin } from "../api";
+import { Dependent } from "../dependents";
 import { TenantField } from "../fields/field";
 import { Action, asOptions, Input, Select, type Values } from "../form";
 import { List } from "../table";
@@ -29,6 +30,10 @@ function NewToken() {
     </Action>
   );
 }
+
+export const DependentTokens = ({ where }: { where: (token: Schema["ApiToken"]) => boolean }) => (
+  <Dependent noun="API token" path="/api-tokens" where={where} name={({ name }) => name} />
+);
 
 function Expiry({ expires }: Schema["ApiToken"]) {
   if (!expires) return <>Never</>;

@@ -1,4 +1,5 @@
 import { type Schema, useMay } from "../api";
+import { Dependent, Dependents } from "../dependents";
 import { Operation } from "../operation";
 import { List, ListByVolume } from "../table";
 import { Copyable, VolumeLink } from "../widgets";
@@ -69,7 +70,15 @@ export function BucketList({ volume }: { volume?: string }) {
             title={`Remove ${name}`}
             confirm={name}
           >
-            <p>S3 clients lose access, and the bucket's settings are deleted. Its files stay.</p>
+            <p>S3 clients lose access. Its policy, ACL and lifecycle rules are deleted, and its files stay.</p>
+            <Dependents title="These name the bucket, and lose access to it:">
+              <Dependent<Schema["AccessKey"]>
+                noun="access key"
+                path="/s3/keys"
+                where={({ buckets }) => buckets.includes(name)}
+                name={(key) => key.access_key}
+              />
+            </Dependents>
           </Operation>
         ),
       }}

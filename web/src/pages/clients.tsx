@@ -1,9 +1,11 @@
 import { type Schema, useMay } from "../api";
+import { Dependent, Dependents } from "../dependents";
 import { count, plural, size } from "../format";
 import { joinInstructions } from "../join-token";
 import { Operation } from "../operation";
 import { List, ListByVolume } from "../table";
 import { Badge, Time, VolumeLink } from "../widgets";
+import { DependentRule } from "./qos";
 
 const labels = { root: "Trust its root user", minutes: "Token lifetime" };
 
@@ -75,6 +77,15 @@ function ClientActions({ client: { client: id, name, host, rights } }: { client:
       </Operation>
       <Operation route="POST /clients/{client}/revoke" at={id} verb="Revoke" title={`Revoke ${name}`} confirm={name}>
         <p>All mounts of {host} stop at once and lose their uncommitted writes. It needs a new token to return.</p>
+        <Dependents title="These end with it:">
+          <Dependent<Schema["Mount"]>
+            noun="mount"
+            path="/mounts"
+            where={({ client }) => client === id}
+            name={({ mount }) => mount}
+          />
+          <DependentRule scope="client" name={name} />
+        </Dependents>
       </Operation>
     </>
   );

@@ -30,7 +30,14 @@ export function ExportList({ volume }: { volume?: string }) {
       volume={volume}
       volumeOf={(rule) => rule.path.split("/")[1] ?? ""}
       tools={
-        <Operation {...form} current={{ path: volume && `/${volume}` }} primary label="New export" title="New export" />
+        <Operation
+          {...form}
+          current={{ path: volume && `/${volume}` }}
+          creates
+          primary
+          label="New export"
+          title="New export"
+        />
       }
       empty="Nothing is exported."
       rowKey={(rule) => rule.path}

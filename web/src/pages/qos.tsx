@@ -1,4 +1,5 @@
 import type { Schema } from "../api";
+import { Dependent } from "../dependents";
 import { count, throughput } from "../format";
 import { type Arguments, Operation } from "../operation";
 import { List } from "../table";
@@ -18,6 +19,15 @@ const settingsOf: Record<Scope, Setting[]> = {
 };
 
 const subjectOf = ({ scope, name }: Rule) => (name ? `${scope} ${name}` : scope);
+
+export const DependentRule = ({ scope, name }: { scope: Scope; name: string }) => (
+  <Dependent<Rule>
+    noun="QoS rule"
+    path="/qos"
+    where={(rule) => rule.scope === scope && rule.name === name}
+    name={subjectOf}
+  />
+);
 
 function fieldsOf({ scope = "tenant" }: Arguments): string[] {
   const isNamed = scope !== "total" && scope !== "background";
@@ -92,6 +102,7 @@ export function Qos() {
       {...form}
       current={{ scope: "tenant" }}
       narrow={{ name: { required: true } }}
+      creates
       primary
       label="New rule"
       title="New rule"

@@ -11,7 +11,10 @@ type Quota = Schema["Quota"];
 const route = "PATCH /volumes/{volume}/quota";
 const limits = ["limit_bytes", "limit_inodes"];
 
-function subject({ kind, id, path, user_name, group_name }: Quota): string {
+export const hasLimit = (quota: Quota) =>
+  quota.limit_bytes || quota.limit_inodes || quota.soft_bytes || quota.soft_inodes;
+
+export function subjectOfQuota({ kind, id, path, user_name, group_name }: Quota): string {
   if (kind === "volume") return "whole volume";
   if (kind === "directory") return path || `directory ${BigInt(id).toString(16)}`;
   const name = user_name ?? group_name;
@@ -42,7 +45,7 @@ function EditQuota({ quota }: { quota: Quota }) {
   const { volume_name: volume, kind, id, path } = quota;
   if (kind === "directory" && !path) return null;
   const given = { kind, path, id: kind === "user" || kind === "group" ? id : undefined };
-  return <EditLimits volume={volume} given={given} current={quota} title={`${volume}: ${subject(quota)}`} />;
+  return <EditLimits volume={volume} given={given} current={quota} title={`${volume}: ${subjectOfQuota(quota)}`} />;
 }
 
 // The list of volumes has only the space limit, and a tenant's users cannot list the others.
@@ -73,6 +76,7 @@ function NewQuota({ volume, kind }: { volume?: string; kind: string }) {
       narrow={{ [asked]: { required: true } }}
       first={[asked, ...limits]}
       labels={{ id: kind === "user" ? "User name or UID" : "Group name or GID", path: "Directory" }}
+      creates
       primary
       label="New quota"
       verb="Save"
@@ -87,7 +91,7 @@ const layout: Layout<Quota> = {
   rowKey: (quota) => `${quota.volume_name} ${quota.kind} ${quota.id}`,
   sort: { Volume: "volume_name", Space: "bytes", "Soft limit": "soft_bytes", Inodes: "inodes" },
   columns: {
-    "Applies to": (quota) => <span className="text">{subject(quota)}</span>,
+    "Applies to": (quota) => <span className="text">{subjectOfQuota(quota)}</span>,
     Space: (quota) => <Usage used={quota.bytes} total={quota.limit_bytes} />,
     "Soft limit": (quota) => (quota.soft_bytes ? size(quota.soft_bytes) : "–"),
     Inodes: (quota) => count(quota.inodes) + (quota.limit_inodes ? ` of ${count(quota.limit_inodes)}` : ""),

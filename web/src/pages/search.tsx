@@ -1,6 +1,6 @@
 import { type FormEvent, useState } from "react";
 import { type Schema, usePoll, volumePath } from "../api";
-import { asOptions, Input, type Values } from "../form";
+import { asOptions, digitsOnly, Input, type Values } from "../form";
 import { count, plural, size } from "../format";
 import { Table } from "../table";
 import { Treemap } from "../treemap";
@@ -75,12 +75,12 @@ export function Search({ volume: { name: volume } }: { volume: Schema["Volume"] 
           {kind === "find" && (
             <>
               <Input label="Name" name="name" placeholder="*.ckpt" />
-              <Input label="Owner's uid" name="uid" type="number" min={0} />
-              <Input label="Days unmodified" name="days" type="number" min={0} />
+              <Input label="Owner's uid" name="uid" {...digitsOnly} />
+              <Input label="Days unmodified" name="days" {...digitsOnly} />
             </>
           )}
-          {kind === "stale" && <Input label="Days unused" name="days" type="number" min={0} placeholder="180" />}
-          {kind === "growth" && <Input label="Days" name="days" type="number" min={0} placeholder="30" />}
+          {kind === "stale" && <Input label="Days unused" name="days" {...digitsOnly} placeholder="180" />}
+          {kind === "growth" && <Input label="Days" name="days" {...digitsOnly} placeholder="30" />}
           <button type="submit" className="primary">
             Search
           </button>

@@ -1,9 +1,12 @@
 import { type Schema, useAll, useTenant, withQuery } from "../api";
+import { Dependent, Dependents } from "../dependents";
 import { count, plural, size } from "../format";
 import { Operation } from "../operation";
 import { linkTo } from "../route";
 import { List, Table } from "../table";
 import { Card, Limit, Pending, Stat, Usage, VolumeLink } from "../widgets";
+import { DependentTokens } from "./api-tokens";
+import { DependentRule } from "./qos";
 
 type Tenant = Schema["Tenant"];
 
@@ -29,7 +32,19 @@ function DeleteTenant({ tenant: { name, volumes } }: { tenant: Tenant }) {
   return (
     <Operation route="DELETE /tenants/{tenant}" at={name} verb="Delete" title={`Delete ${name}`} confirm={name}>
       {volumes.length > 0 && <p className="notice warn">Delete its {plural(volumes.length, "volume")} first.</p>}
-      <p>This removes its quota and QoS rule. Its users lose access, even if you create the tenant again.</p>
+      <Dependents title="These are deleted with it:">
+        <li>its quota</li>
+        <DependentRule scope="tenant" name={name} />
+      </Dependents>
+      <Dependents title="These lose access, even if you create the tenant again:">
+        <Dependent<Schema["User"]>
+          noun="user"
+          path="/users"
+          where={({ tenant }) => tenant === name}
+          name={(user) => user.name}
+        />
+        <DependentTokens where={({ tenant }) => tenant === name} />
+      </Dependents>
     </Operation>
   );
 }

@@ -1,8 +1,10 @@
 import { useContext } from "react";
 import { request, roles, type Schema, UserContext } from "../api";
+import { Dependents } from "../dependents";
 import { TenantField } from "../fields/field";
 import { Action, asOptions, Input, NewPassword, Select } from "../form";
 import { List } from "../table";
+import { DependentTokens } from "./api-tokens";
 
 const rights = {
   viewer: "See health, load and usage",
@@ -25,7 +27,11 @@ function UserActions({ user }: { user: Schema["User"] }) {
         <NewPassword required={false} />
       </Action>
       <Action danger verb="Delete" title={`Delete ${user.name}`} submit={() => request("DELETE", path)}>
-        <p>The user's sessions and API tokens end at once. Files and audit records stay.</p>
+        <p>Files and audit records stay.</p>
+        <Dependents title="These end at once:">
+          <li>the user's sessions</li>
+          <DependentTokens where={(token) => token.user === user.name} />
+        </Dependents>
       </Action>
     </>
   );

@@ -1,10 +1,13 @@
 import { useContext } from "react";
-import { OperationsContext, request, type Schema, useOperations, useTenant, volumePath } from "../api";
+import { OperationsContext, request, type Schema, useOperations, useTenant, volumePath, withQuery } from "../api";
+import { Dependent, Dependents } from "../dependents";
 import { policyOf } from "../fields/policy";
 import { count, size } from "../format";
 import { type Arguments, Operation } from "../operation";
 import { List } from "../table";
 import { Usage, VolumeLink } from "../widgets";
+import { DependentRule } from "./qos";
+import { hasLimit, subjectOfQuota } from "./quotas";
 
 export type Volume = Schema["VolumeUsage"];
 
@@ -79,6 +82,42 @@ export function EditPolicies({ volume }: { volume: Volume }) {
   );
 }
 
+function VolumeDependents({ name }: { name: string }) {
+  const find = useOperations();
+  const list = (route: string, query = {}) => ({
+    path: withQuery(route.replace("/volumes/{volume}", volumePath(name)), query),
+    allowed: find(`GET ${route}`).allowed,
+  });
+  const isHere = ({ volume }: { volume: string }) => volume === name;
+  const nameOf = (each: { name: string }) => each.name;
+  return (
+    <>
+      <Dependents title="These are deleted with it:">
+        <li>its trash, and its unused site tokens</li>
+        <Dependent noun="snapshot" {...list("/volumes/{volume}/snapshots")} name={nameOf} />
+        <Dependent<Schema["Export"]>
+          noun="NFS export"
+          {...list("/exports")}
+          where={({ path }) => path.split("/")[1] === name}
+          name={({ path }) => path}
+        />
+        <Dependent<Schema["Quota"]>
+          noun="quota"
+          {...list("/quotas", { q: name })}
+          where={(quota) => quota.volume_name === name && hasLimit(quota)}
+          name={subjectOfQuota}
+        />
+        <DependentRule scope="volume" name={name} />
+        <Dependent noun="change feed consumer" {...list("/volumes/{volume}/consumers")} name={nameOf} />
+      </Dependents>
+      <Dependents title="These stop working:">
+        <Dependent<Schema["Bucket"]> noun="S3 bucket" {...list("/s3/buckets")} where={isHere} name={nameOf} />
+        <Dependent<Schema["Mount"]> noun="mount" {...list("/mounts")} where={isHere} name={({ mount }) => mount} />
+      </Dependents>
+    </>
+  );
+}
+
 export function DeleteVolume({ volume, label, done }: { volume: Volume; label?: string; done?: () => void }) {
   return (
     <Operation
@@ -93,9 +132,9 @@ export function DeleteVolume({ volume, label, done }: { volume: Volume; label?: 
       done={done}
     >
       <p>
-        This permanently deletes <strong>{size(volume.bytes)}</strong> in {count(volume.inodes)} files and directories,
-        and the volume's trash. Its mounts stop working.
+        This permanently deletes <strong>{size(volume.bytes)}</strong> in {count(volume.inodes)} files and directories.
       </p>
+      <VolumeDependents name={volume.name} />
       {volume.name === s3Catalog && <p className="notice warn">This removes all S3 buckets and access keys.</p>}
     </Operation>
   );
