@@ -16,12 +16,19 @@
 #include "meta/detail/volume_policies.h"
 #include "meta/detail/volumes.h"
 #include "meta/history/catalog.h"
+#include "meta/level.h"
 #include "meta/names.h"
+#include "meta/renamed_at.h"
 #include "meta/retention/checks.h"
 #include "meta/retention/rows.h"
 
 namespace claudefs::meta {
 namespace {
+
+void stamp_renamed_directory(const ReadContext& context, Inode& inode) {
+  if (inode.type == FileType::directory && level_of(context) >= kRenamedAtLevel)
+    set_renamed_at(inode, inode.changed);
+}
 
 std::unexpected<Error> moved_on() { return fail(Errc::busy, "it changed meanwhile"); }
 
@@ -89,7 +96,8 @@ Checked AdjustLinks::check(const ReadContext& context) const {
 
 void AdjustLinks::perform(ApplyContext& context) const {
   context.note_renamed(inode);
-  const Inode after = **check(context);
+  Inode after = **check(context);
+  stamp_renamed_directory(context, after);
   store_inode(context, after);
   if (delta > 0 && after.nlink == delta) {
     context.remove(orphan_key(after.id));
@@ -149,6 +157,7 @@ void SetParent::perform(ApplyContext& context) const {
   Inode after = *load_directory(context, inode);
   after.parent = parent;
   after.changed = std::max(after.changed, at);
+  stamp_renamed_directory(context, after);
   store_inode(context, after);
 }
 
