@@ -476,6 +476,7 @@
 {"site_point_of_partial_copy", "site: a recovery point is made of a volume that is still being copied"},
 {"site_point_reads_one_snapshot", "site: a recovery point lacks what changed before another snapshot"},
 {"site_replaces_in_two_steps", "site: a name is missing while its file is replaced"},
+{"site_reuses_directory_id", "site: a new directory passes for a deleted one of the same name"},
 {"snapshot_clone_shows_stubs", "meta: a new clone lacks entries"},
 {"snapshot_clone_splits_links", "meta: a clone's hard links are separate files"},
 {"snapshot_delete_changes_older", "meta: deleting a snapshot changes the one before it"},

@@ -43,6 +43,7 @@ constexpr UnitTest kUnitTests[] = {
     {"snapshot_", "test_simulator", "SnapshotJobs.*", true},
     {"feed_", "test_simulator", "SnapshotJobs.*", true},
     {"site_mixes_journals", "test_simulator", "TwoSites.keep_a_journal*", true},
+    {"site_reuses_directory_id", "test_simulator", "TwoSites.replace_a_directory*", true},
     {"site_forgets_intent", "test_simulator", "TwoSites.skip_holes", true},
     {"site_point_", "test_simulator", "RecoveryPoints*", true},
     {"site_dates_by_commit", "test_simulator", "TwoSites.date_a_delayed*", true},

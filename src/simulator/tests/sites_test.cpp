@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "base/log.h"
+#include "client/retention.h"
 #include "meta/pin.h"
 #include "meta/quota.h"
 #include "meta/replica.h"
@@ -423,6 +424,44 @@ TEST_F(TwoSites, never_take_a_new_directory_for_a_renamed_one) {
   FileTree tree = converge();
   EXPECT_EQ(tree["payroll/salaries"].content, "secret");
   EXPECT_TRUE(tree.contains("upload") && !tree.contains("upload/salaries"));
+}
+
+TEST_F(TwoSites, replace_a_directory_that_is_made_again) {
+  mkdir(a, "share");
+  ASSERT_TRUE(sites.pair());
+  write(a, "share/file", "0");
+  converge();
+  for (const bool is_paused : {true, false, true, true, false, true}) {
+    const client::Inode before = inode(b, "share");
+    if (is_paused) set_paused(true);
+    ASSERT_TRUE(a.run(a.files().unlink(inode(a, "share").id, "file", {})));
+    ASSERT_TRUE(a.run(a.files().remove_directory(meta::kRootInode, "share", {})));
+    mkdir(a, "share");
+    write(a, "share/file", "new");
+    if (is_paused) set_paused(false);
+    EXPECT_EQ(converge()["share/file"].content, "new");
+    EXPECT_NE(inode(b, "share").born, before.born);
+  }
+  EXPECT_EQ(status(a).conflicts, 0U);
+}
+
+TEST_F(TwoSites, move_a_retained_file_only_into_a_version_history) {
+  const meta::SetRetentionPolicy set{meta::kDefaultVolume, {.enabled = true}};
+  ASSERT_TRUE(a.run(a.admin->router.call(ShardId{0}, set)));
+  for (const char* path : {".claudefs-s3", ".claudefs-s3/versions", ".claudefs-s3/versions/key"})
+    mkdir(a, path);
+  write(a, "key", "first");
+  ASSERT_TRUE(a.run(client::set_retention(a.files(), inode(a, "key").id, {.seconds = 9999})));
+  ASSERT_TRUE(sites.pair());
+  converge();
+  const std::string version = ".claudefs-s3/versions/key/.claudefs-1-version-null";
+  rename(b, "key", version);
+  write(b, "key", "second");
+  sites.world().run_for(20s);
+  EXPECT_EQ(read(a, "key"), "first") << "any user could have made that directory";
+  ASSERT_TRUE(b.run(b.files().set_attributes(inode(b, ".claudefs-s3").id, {.mode = 0700})));
+  EXPECT_EQ(converge()["key"].content, "second");
+  EXPECT_TRUE(meta::is_retained(inode(a, version)));
 }
 
 TEST_F(TwoSites, merge_directories_unless_one_was_renamed) {

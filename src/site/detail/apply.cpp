@@ -4,8 +4,10 @@
 #include "meta/hlc.h"
 #include "meta/names.h"
 #include "meta/pin.h"
+#include "meta/retention.h"
 #include "site/detail/move_order.h"
 #include "site/detail/name_changes.h"
+#include "site/detail/s3_versions.h"
 
 namespace claudefs::site {
 namespace {
@@ -35,6 +37,7 @@ class Applier {
     co_await write_inodes(new_files_);
     co_await store_intents();
     co_await write_inodes(updated_);
+    co_await allow_superseding();
     co_await change_names();
     co_await write_inodes(new_directories_);
     // Adopts what has happened, as it would after a crash.
@@ -236,6 +239,28 @@ class Applier {
         changes[record.local.inode.shard()].bindings.push_back({record.local, id, !changes_inode});
     }
     return replica_.store(std::move(changes));
+  }
+
+  // S3 supersedes a retained version by moving it into the history. As a gateway does, this lets its names
+  // change while one is left.
+  Task<void> allow_superseding() {
+    const auto find = [this](ObjectId id) -> const Object& {
+      static const Object kUnknown;
+      if (targets_.contains(id)) return targets_.at(id).object;
+      return view_.nodes.contains(id) ? view_.nodes.at(id).record.object : kUnknown;
+    };
+    const auto is_archived = [&](const Place& place) { return is_in_version_history(place, find); };
+    for (const ObjectId id : updated_) {
+      const meta::Inode& file = inodes_.at(id);
+      if (!meta::is_retained(file) || (file.flags & meta::kMovable) != 0 || failures_.contains(id) ||
+          std::ranges::none_of(places_of(targets_.at(id).object), is_archived))
+        continue;
+      const meta::SetRetention movable{.inode = file.id, .change = {.movable = true}};
+      const Result<meta::Nothing> done = co_await replica_.command(file.id.shard(), movable).result();
+      if (replica_.failure) co_return fail(*replica_.failure);
+      if (!done) failures_[id] = done.error();
+    }
+    co_return Result<void>();
   }
 
   MoveOrder order_moves() const {

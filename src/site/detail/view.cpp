@@ -149,15 +149,20 @@ Task<bool> View::may_take(ObjectId id, const Node* node) {
   if (owner == node->state.local || owner == meta::LocalId{}) co_return true;
   // A file that returns from the trash must not pass for the version that has replaced it.
   if (node->state.inode.type != FileType::directory || find_linked(id) != nullptr) co_return false;
+  // Other sites would keep the deleted directory for the new one, with their buckets and quotas on it. So
+  // only the id of one that the agent has failed to make is free.
+  const bool reuses = CFS_MUTANT(site_reuses_directory_id);
+  if (!record.object.empty() && !reuses) co_return false;
   // To other sites, a directory that takes the id of one in another place would look moved.
   const std::map<std::string, Place> last = names_of(record.object.empty() ? record.intended : record.object);
   if (!last.empty() && !node->names.contains(last.begin()->second)) co_return false;
   const std::set<meta::LocalId> owners{owner};
   const meta::InodeState other = (co_await replica_.query<meta::ReadInodeStates>(owners)).at(owner);
-  co_return !other.unstable && other.inode.nlink == 0;
+  co_return !other.unstable && other.inode.nlink == 0 && (other.tracking.changes.empty() || reuses);
 }
 
-// Each rotation of a name uses up one of its ids. Sites with the same records find the same free one.
+// Each directory that has had a name uses up one of its ids. Sites with the same records find the same free
+// one.
 Task<ObjectId> View::find_shared_id(const Node* node) {
   const Place place = node->names.begin()->first;
   u32 taken = 0, free = 0;
