@@ -572,6 +572,10 @@ components:
         volume: {type: string}
         directory: {type: string}
         versioning: {type: string}
+        public:
+          type: string
+          enum: ["no", possible, "yes"]
+          description: possible means that only the ACLs of single objects can grant public access.
     AccessKey:
       type: object
       required: [access_key, user, uid, gid, read_only, buckets, new_buckets, created]

@@ -4,18 +4,20 @@ import os
 import re
 import subprocess
 from pathlib import Path
+from typing import NamedTuple
 
 from lib import HERE, ROOT, Playground, Skip, check, claudefs, clean_environment, free_ports, must, wait_for
 
 PROGRAMS = Path(ROOT, "build/conda/bin")
+VERSIONING = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 
 
 class S3Gateway:
-    def __init__(self, pg: Playground, name: str, *options: str) -> None:
+    def __init__(self, pg: Playground, name: str, *options: str, executable: str = "") -> None:
         self.log = Path(pg.directory, name + ".log")
         address, self.metrics = (f"127.0.0.1:{port}" for port in free_ports(2))
         self.url = ("http://" if "--http" in options else "https://") + address
-        self.command = [claudefs(), "s3", "serve", "--cluster", pg.cluster_file, "--address", address,
+        self.command = [executable or claudefs(), "s3", "serve", "--cluster", pg.cluster_file, "--address", address,
                         "--metrics", self.metrics, "--domain", "s3.test", *options]
         self.environment = clean_environment(pg.work)
         self.start()
@@ -29,6 +31,57 @@ class S3Gateway:
     def stop(self) -> None:
         self.process.terminate()
         check(self.process.wait(60) == 0, f"the gateway ended with {self.process.returncode}")
+
+
+class Reply(NamedTuple):
+    status: int
+    body: str
+    headers: dict[str, list[str]]
+
+    @property
+    def version(self) -> str:
+        return self.headers.get("x-amz-version-id", ["null"])[0]
+
+
+def public_policy(bucket: str, *denied: str) -> str:
+    rows = [("Allow", "ListBucket", ""), ("Allow", "GetObject", "/*")]
+    rows += [("Deny", "GetObject", keys) for keys in denied]
+    return json.dumps({"Statement": [
+        {"Effect": effect, "Principal": "*", "Action": f"s3:{action}", "Resource": f"arn:aws:s3:::{bucket}{keys}"}
+        for effect, action, keys in rows]})
+
+
+class S3Site:
+    """A playground's gateway, called by curl with a key for root."""
+
+    def __init__(self, pg: Playground, name: str = "s3", executable: str = "") -> None:
+        self.pg, self.gateway = pg, S3Gateway(pg, name, "--http", executable=executable)
+        self.key = json.loads(self.admin("s3", "key", "create", "--json", "--user", "root"))
+
+    def admin(self, *words: object) -> str:
+        return must([claudefs(), *words, "--cluster", self.pg.cluster_file], env=clean_environment(self.pg.work)).out
+
+    def anonymous(self, path: str, *options: str) -> Reply:
+        done = must(["curl", "-sS", "--noproxy", "*", "-w", "%{stderr}%{http_code} %{header_json}", *options,
+                     f"{self.gateway.url}/{path}"], 150)
+        status, headers = done.err.split(" ", 1)
+        return Reply(int(status), done.out, json.loads(headers))
+
+    def request(self, method: str, path: str, body: str = "", *headers: str) -> Reply:
+        """It must succeed."""
+        options = [word for header in ("x-amz-content-sha256: UNSIGNED-PAYLOAD", *headers) for word in ("-H", header)]
+        reply = self.anonymous(path, "--aws-sigv4", "aws:amz:us-east-1:s3", "-X", method, "--data-binary", body,
+                               "--user", "{access_key}:{secret_key}".format(**self.key), *options)
+        check(reply.status < 300, f"{method} {path}: {reply.status} {reply.body}")
+        return reply
+
+    def add_bucket(self, name: str, versioned: bool = False, policy: str = "") -> None:
+        self.admin("s3", "bucket", "add", name, f"default/{name}")
+        if versioned:
+            self.request("PUT", f"{name}?versioning=", VERSIONING)
+        if policy:
+            self.request("DELETE", f"{name}?publicAccessBlock=")
+            self.request("PUT", f"{name}?policy=", policy)
 
 
 class S3Cluster:

@@ -108,7 +108,8 @@ struct Bucket {
   std::optional<PublicAccessBlock> public_access_block = PublicAccessBlock();
   std::optional<DirectoryIdentity> directory;  // empty: an older release wrote the record
   CannedAcl acl = CannedAcl::owner_only;
-  InodeId file{};  // that the record was read from; not stored
+  bool transition_size_varies = false;  // a lifecycle option that is only reported back
+  InodeId file{};                       // that the record was read from; not stored
   // True if a setting was meant for the files of `directory` alone. Otherwise the bucket serves whichever
   // directory has its path.
   bool is_bound() const {
@@ -121,7 +122,7 @@ struct Bucket {
     return field_list(self.name, self.place, self.created, self.owns_directory, self.versioning, self.cors,
                       self.tags, self.object_lock, self.default_lock, self.lifecycle, self.lifecycle_author,
                       self.lifecycle_due, self.demands_encryption, self.policy, self.policy_author,
-                      self.public_access_block, self.directory, self.acl);
+                      self.public_access_block, self.directory, self.acl, self.transition_size_varies);
   }
 };
 
@@ -139,6 +140,14 @@ struct AccessKey {
                       self.buckets, self.new_buckets);
   }
 };
+
+enum class PublicAccess : u8 {
+  none,
+  possible,  // the ACLs of single objects count
+  granted,   // by the bucket's policy or ACL
+};
+// As far as the bucket's public access block leaves it in effect.
+PublicAccess public_access_of(const Bucket& bucket);
 
 // Errors: invalid_argument, with the rules.
 Result<void> check_bucket_name(std::string_view name);

@@ -86,10 +86,12 @@ Result<access::s3::Place> parse_s3_place(const std::string& text) {
 
 nlohmann::json json_of_bucket(const access::s3::Bucket& bucket) {
   constexpr std::array kStates = {"off", "enabled", "suspended"};
+  constexpr std::array kPublic = {"no", "possible", "yes"};
   return {{"name", bucket.name},
           {"volume", bucket.place.volume},
           {"directory", bucket.place.directory},
-          {"versioning", kStates.at(static_cast<std::size_t>(bucket.versioning))}};
+          {"versioning", kStates.at(static_cast<std::size_t>(bucket.versioning))},
+          {"public", kPublic.at(static_cast<std::size_t>(public_access_of(bucket)))}};
 }
 
 nlohmann::json json_of_key(const access::s3::AccessKey& key) {

@@ -151,12 +151,12 @@ Reply list_buckets(Context* context, Catalog* catalog, Call) {
 
 std::string buckets_table(const Json& buckets, const Call&) {
   if (buckets.empty()) return "There is no bucket. `claudefs s3 bucket add NAME VOLUME` adds one.\n";
-  std::vector<std::vector<std::string>> rows = {{"BUCKET", "DIRECTORY", "VERSIONING"}};
+  std::vector<std::vector<std::string>> rows = {{"BUCKET", "DIRECTORY", "VERSIONING", "PUBLIC"}};
   for (const Json& each : buckets) {
     const std::string directory = each["directory"];
     rows.push_back({each["name"],
                     each["volume"].get<std::string>() + (directory.empty() ? "" : "/" + directory),
-                    each["versioning"]});
+                    each["versioning"], each["public"]});
   }
   return format_table(rows);
 }

@@ -29,7 +29,11 @@ bool is_access_key(std::string_view name) {
 
 Task<Result<void>> fill_and_publish(path::Tree& tree, path::File file, Buffer content, std::string name,
                                     InodeId replaced) {
-  co_await file.write(0, std::move(content));
+  // Pieces that are committed singly stay in the metadata, so they need no space on a full cluster.
+  for (u64 at = 0; at < content.size(); at += meta::kInlineMax) {
+    if (at != 0) co_await file.sync();
+    co_await file.write(at, content.slice(at, std::min<u64>(meta::kInlineMax, content.size() - at)));
+  }
   co_return co_await publish_over(tree, file, std::move(name), Caller(), path::ExpectedFile(replaced))
       .result();
 }

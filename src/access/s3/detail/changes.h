@@ -5,6 +5,7 @@
 #pragma once
 
 #include "access/s3/detail/conditions.h"
+#include "access/s3/detail/directories.h"
 #include "access/s3/detail/fencing.h"
 
 namespace claudefs::access::s3 {
@@ -15,7 +16,8 @@ Task<Result<std::string>> check_may_put(const OpenBucket& bucket, std::string ke
 // A file without a name, for the content. It vanishes if the gateway dies.
 Task<Result<FilePtr>> stage_object(const OpenBucket& bucket, std::string key, WriteConditions conditions);
 // Makes the content durable, and attaches the record to it.
-Task<Result<Object>> seal_object(client::FileSystem& files, FilePtr file, ObjectRecord record);
+Task<Result<Object>> seal_object(client::FileSystem& files, FilePtr file, ObjectRecord record,
+                                 std::string key = {});
 // Where the content of a new file comes from.
 struct Origin {
   bool is_in_place = false;         // from its own key, and it has that version's permissions already
@@ -39,6 +41,6 @@ Task<Result<void>> publish_object(const OpenBucket& bucket, std::string key, Fil
 // The caller holds the key's lock, and calls prune_after_delete() when it has released it.
 Task<Result<Deleted>> delete_locked(const OpenBucket& bucket, const Location& at, std::string version,
                                     WriteConditions conditions, bool bypass_governance);
-Task<void> prune_after_delete(const OpenBucket& bucket, Location at);
+Task<void> prune_after_delete(const OpenBucket& bucket, Location at, Prune which);
 
 }  // namespace claudefs::access::s3

@@ -51,7 +51,11 @@ OpenBucket OpenBucket::on_behalf_of(Caller author) const {
   const path::TreeOptions options{.follow_symlinks = false};
   path::Tree& strict =
       context.trees_without_links.try_emplace(place, reads(), tree.root(), options).first->second;
-  return {context, record, strict, std::move(author)};
+  return {.context = context,
+          .record = record,
+          .tree = strict,
+          .caller = std::move(author),
+          .hides_snapshots = true};
 }
 
 Task<Result<void>> OpenBucket::check_access(Inode inode, meta::Access want) const {

@@ -52,12 +52,16 @@ struct OpenBucket {
   // Set for a request that only an S3 ACL can allow. It may then read and search the bucket's own directory.
   enum class Guest : u8 { none, anonymous, authenticated };
   Guest guest = Guest::none;
+  // Policies and ACLs judge live keys, and would miss the same files below .snapshots.
+  bool hides_snapshots = !record.policy.empty();
+  // The policy allows this listing too, so it also has the keys that the policy's author sees.
+  bool lists_as_author = false;
 
   bool admits_guest(CannedAcl acl) const {
     return acl == CannedAcl::public_read ||
            (acl == CannedAcl::authenticated_read && guest == Guest::authenticated);
   }
-  // Follows no symbolic links, with which others could lead it out of the keys that `author` has selected.
+  // Enters neither symbolic links nor .snapshots, which lead out of the keys that `author` has selected.
   OpenBucket on_behalf_of(Caller author) const;
   client::FileSystem& files() const { return tree.files(); }  // only on the main reactor
   client::Reads reads() const { return tree.reads(); }

@@ -103,7 +103,8 @@ Task<Result<bool>> prune_parent(const OpenBucket& bucket, const Location& at, st
     directory = co_await load_object(bucket.files(), *found);
     if (directory.was_put() || (which == Prune::implied && !directory.record.is_implied)) co_return false;
   }
-  if (co_await is_disposable(bucket, at, depth, directory)) {
+  const bool must_stay = which == Prune::expired && !directory.record.creator;
+  if (!must_stay && co_await is_disposable(bucket, at, depth, directory)) {
     const std::optional<Inode> mirror = co_await mirror_in_use(bucket, at, depth);
     const auto now = static_cast<u64>(bucket.context.env.wall_now().ns / 1000);
     if (mirror) co_await update_mirror(bucket.files(), *mirror, directory.inode, now, true);

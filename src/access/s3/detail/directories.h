@@ -9,6 +9,7 @@ namespace claudefs::access::s3 {
 enum class Prune : u8 {
   implied,  // only directories that are hidden already
   emptied,  // also those from mkdir: the request has removed their last entry
+  expired,  // a lifecycle rule has done that. Those from mkdir are only hidden, because programs may use them
 };
 // Removes or hides the empty directories of `at`, from the deepest up. Takes the locks of their keys.
 Task<void> prune_parents(const OpenBucket& bucket, Location at, Prune which);

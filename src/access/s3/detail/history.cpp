@@ -22,12 +22,46 @@ std::optional<ArchivedVersion> parse_version_file(const std::string& name) {
   return ArchivedVersion{name, *sequence, parts[2] == "marker", std::string(parts[3])};
 }
 
+Task<Result<std::vector<ArchivedVersion>>> read_links(client::FileSystem& files, Inode directory) {
+  std::vector<ArchivedVersion> links;
+  if (directory.size + 2 == directory.nlink) co_return links;  // only subdirectories
+  path::Directory listing = co_await path::Directory::open(files, std::move(directory), Caller());
+  for (;;) {
+    const std::vector<client::DirectoryEntry> entries = co_await listing.next(false);
+    if (entries.empty()) co_return links;
+    for (const client::DirectoryEntry& entry : entries) {
+      std::optional<ArchivedVersion> version = parse_version_file(entry.name);
+      if (!version) continue;
+      version->inode = entry.inode;
+      version->position = version->sequence;
+      links.push_back(std::move(*version));
+    }
+  }
+}
+
 }  // namespace
+
+Task<Result<bool>> has_noncurrent_version(const OpenBucket& bucket, const Location& at, std::string id) {
+  const std::string path = fmt::format("{}/versions/{}", meta::kS3StateDirectory, at.key);
+  Inode directory = at.directories.front();
+  for (const std::string_view name : split(path, '/')) {
+    std::optional<Inode> next = co_await bucket.lookup(directory.id, std::string(name));
+    if (!next || next->type != FileType::directory) co_return false;
+    directory = std::move(*next);
+  }
+  if (bucket.reads().proxy() != nullptr) co_return client::needs_main();
+  const std::vector<ArchivedVersion> links = co_await read_links(bucket.files(), std::move(directory));
+  co_return std::ranges::any_of(
+      links, [&](const ArchivedVersion& link) { return link.id == id && link.inode != at.entry->id; });
+}
 
 Task<Result<History>> History::load(const OpenBucket& bucket, Location at, std::optional<Object> current) {
   History history(bucket, std::move(at));
   history.loaded_at_ = static_cast<u64>(bucket.context.env.wall_now().ns / 1000);
   history.mirror_ = co_await find_mirror(bucket, history.at_);
+  if (current && history.at_.has_file() && current->record.version.empty() &&
+      !current->copied_version.empty())
+    history.null_copy_ = current;
   if (history.has_directory()) co_await history.read_versions(std::move(current));
   if (history.mirror_.is_closed) co_await history.hide_versions_of_others();
   co_return history;
@@ -45,20 +79,7 @@ Task<Result<void>> History::hide_versions_of_others() {
 }
 
 Task<Result<void>> History::read_versions(std::optional<Object> current) {
-  const Inode& directory = mirror_.directories.back();
-  if (directory.size + 2 == directory.nlink) co_return Result<void>();  // only subdirectories
-  path::Directory listing = co_await path::Directory::open(bucket_->files(), directory, Caller());
-  for (;;) {
-    const std::vector<client::DirectoryEntry> entries = co_await listing.next(false);
-    if (entries.empty()) break;
-    for (const client::DirectoryEntry& entry : entries) {
-      std::optional<ArchivedVersion> version = parse_version_file(entry.name);
-      if (!version) continue;
-      version->inode = entry.inode;
-      version->position = version->sequence;
-      links_.push_back(std::move(*version));
-    }
-  }
+  links_ = co_await read_links(bucket_->files(), mirror_.directories.back());
   // A delete marker that arrived late may share its number with a newer version.
   std::ranges::sort(links_, std::greater(),
                     [](const ArchivedVersion& link) { return std::tie(link.sequence, link.file); });
@@ -117,6 +138,15 @@ bool History::may_restore(const Inode& version) const {
          (live.uid == version.uid && (live.mode & 077) == 0);
 }
 
+Task<Result<void>> History::erase_copied_version() {
+  const std::optional<Object> copy = std::exchange(null_copy_, std::nullopt);
+  if (!copy) co_return Result<void>();
+  ObjectRecord record = copy->stored_record();
+  record.version.clear();
+  co_return ignoring(co_await replace_record(bucket_->files(), *copy, std::move(record)).result(),
+                     Errc::not_permitted);
+}
+
 Task<Result<void>> History::make_directories() {
   for (int attempt = 1;; ++attempt) {
     Result<std::vector<Inode>> made = co_await make_mirror(*bucket_, at_, loaded_at_).result();
@@ -166,6 +196,7 @@ Task<Result<void>> History::archive(Object current) {
   if (current.inode.quota_directory != at_.directories.front().quota_directory)
     co_return not_implemented("versioning below a directory that has a quota of its own");
   co_await make_directories();
+  co_await erase_copied_version();
   co_await allow_moving(bucket_->files(), current.inode);
   if (links_.empty() || links_.front().inode != current.inode.id)
     co_await add(current.inode.id, "version", current.version());
@@ -177,7 +208,7 @@ Task<Result<void>> History::archive(Object current) {
 Task<Result<void>> History::mark_restored(InodeId file, bool was_restored) const {
   client::FileSystem& files = bucket_->files();
   const Object object = co_await load_object(files, co_await files.get_attributes(file));
-  ObjectRecord record = wire::decode<ObjectRecord>(object.stored).value_or(ObjectRecord());
+  ObjectRecord record = object.stored_record();
   if (std::exchange(record.was_restored, was_restored) == was_restored) co_return Result<void>();
   co_return ignoring(co_await replace_record(files, object, std::move(record)).result(), Errc::not_permitted);
 }
@@ -212,10 +243,12 @@ Task<Result<void>> History::add_delete_marker(FilePtr marker, std::string id) {
 Task<Result<void>> History::remove(InodeId file) {
   if (std::ranges::count(links_, file, &ArchivedVersion::inode) == 0) co_return Result<void>();
   client::FileSystem& files = bucket_->files();
-  for (const ArchivedVersion& link : links_)
-    if (link.inode == file)
-      co_await busy_if_overtaken(
-          co_await files.unlink(mirror_.directories.back().id, link.file, Caller(), file).result());
+  for (const ArchivedVersion& link : links_) {
+    if (link.inode != file) continue;
+    if (null_copy_ && link.id == null_copy_->copied_version) co_await erase_copied_version();
+    co_await busy_if_overtaken(
+        co_await files.unlink(mirror_.directories.back().id, link.file, Caller(), file).result());
+  }
   co_await remove_empty_directories();
   co_return Result<void>();
 }

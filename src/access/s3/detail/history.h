@@ -15,6 +15,9 @@ struct ArchivedVersion {
   u64 position = 0;  // the sequence number, raised where an older version has the same
 };
 
+// Whether a file other than the key's current one has this ID, whoever may see it.
+Task<Result<bool>> has_noncurrent_version(const OpenBucket& bucket, const Location& at, std::string id);
+
 // A link is removed only when its version is deleted. That includes links to the current file: a gateway that
 // has lost the key's lock could otherwise remove the link that the next holder relies on.
 class History {
@@ -51,6 +54,8 @@ class History {
   bool has_directory() const { return mirror_.directories.size() == at_.parents.size() + 2; }
   Task<Result<void>> read_versions(std::optional<Object> current);
   Task<Result<void>> hide_versions_of_others();
+  // A copy that is a null version must not get its original's ID when that leaves the history.
+  Task<Result<void>> erase_copied_version();
   Task<Result<void>> make_directories();
   Task<void> remove_empty_directories();
   Task<Result<void>> add(InodeId file, const char* kind, std::string id);
@@ -58,6 +63,7 @@ class History {
   const OpenBucket* bucket_;
   Location at_;
   Mirror mirror_;
+  std::optional<Object> null_copy_;  // the current file, if its record has an ID that does not count
   std::vector<ArchivedVersion> versions_;
   std::vector<ArchivedVersion> links_;  // also those to the current file, and duplicates
   u64 last_sequence_ = 0;

@@ -23,6 +23,7 @@ struct KeyWalk {
   Freshness freshness;
   std::string lowest;
   std::size_t count;
+  std::set<std::string>* unreadable;
   std::vector<ListedKey> found;
 
   void emit(const WalkedDirectory& directory, const std::string& key, InodeId file = {}) {
@@ -78,6 +79,7 @@ struct KeyWalk {
     if (!child.live && !child.mirror) co_return Result<void>();
     if (child.mirror) child.mirror = co_await effective_mirror(bucket.files(), *child.mirror, child.live);
     const Result<void> allowed = co_await bucket.check_access(child.guard(), kMayList).result();
+    if (unreadable != nullptr && failed_with(allowed, Errc::access_denied)) unreadable->insert(child.base);
     if (!allowed) co_return ignoring(allowed, Errc::access_denied, Errc::stale);
     if (child.live && child.mirror && !co_await bucket.may(*child.mirror, kMayList))
       child.is_closed |= co_await is_outdated(bucket.files(), *child.mirror, *child.live);
@@ -112,7 +114,7 @@ Task<Result<const Location*>> NearbyDirectories::of(const OpenBucket& bucket, Li
 
 Task<Result<std::vector<ListedKey>>> walk_keys(const OpenBucket& bucket, KeyFilter filter,
                                                Freshness freshness, std::string lowest, std::size_t count,
-                                               bool with_history) {
+                                               bool with_history, std::set<std::string>* unreadable) {
   std::vector<ListedKey> keys;
   WalkedDirectory start{.base = filter.prefix.substr(0, filter.prefix.rfind('/') + 1)};
   const Location at = co_await locate(bucket, start.base.empty() || check_key(start.base) ? start.base : "");
@@ -121,7 +123,7 @@ Task<Result<std::vector<ListedKey>>> walk_keys(const OpenBucket& bucket, KeyFilt
   if (at.has_parents()) {
     start.live = at.directories.back();
     co_await bucket.check_access(start.guard(), kMayList);
-    KeyWalk live{bucket, filter, freshness, lowest, count};
+    KeyWalk live{bucket, filter, freshness, lowest, count, unreadable};
     co_await live.walk(start);
     keys = std::move(live.found);
   }
@@ -131,7 +133,7 @@ Task<Result<std::vector<ListedKey>>> walk_keys(const OpenBucket& bucket, KeyFilt
   start.mirror = mirror.directories.back();
   start.is_closed = mirror.is_closed;
   co_await bucket.check_access(start.guard(), kMayList);
-  KeyWalk archived{bucket, filter, freshness, lowest, count};
+  KeyWalk archived{bucket, filter, freshness, lowest, count, unreadable};
   co_await archived.walk(start);
   std::vector<ListedKey> merged;
   const auto order = [](const ListedKey& each) { return std::tie(each.key, each.is_prefix); };

@@ -31,9 +31,11 @@ class NearbyDirectories {
 };
 
 // Up to `count` keys, from `lowest` on. `with_history` adds those that have noncurrent versions. Leaves out
-// subdirectories that the caller cannot read. Errors: access_denied, for the prefix's own directory.
+// subdirectories that the caller cannot read, and adds their prefixes to `unreadable`. Errors: access_denied,
+// for the prefix's own directory.
 Task<Result<std::vector<ListedKey>>> walk_keys(const OpenBucket& bucket, KeyFilter filter,
                                                Freshness freshness, std::string lowest, std::size_t count,
-                                               bool with_history);
+                                               bool with_history,
+                                               std::set<std::string>* unreadable = nullptr);
 
 }  // namespace claudefs::access::s3

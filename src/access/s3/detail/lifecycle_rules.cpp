@@ -175,11 +175,13 @@ bool rule_applies(const LifecycleRule& rule, std::string_view key, const Object&
 }
 
 std::optional<Expiry> expiry_of(const Bucket& bucket, std::string_view key, const Object& object) {
-  // tar and rsync give new files old modification times.
-  const i64 written = std::max(object.inode.modified.seconds, object.inode.born.seconds);
+  // The ctime covers a rename, a restore, and a write whose mtime `cp -p` or rsync has set back.
+  const Inode& file = object.inode;
+  const i64 arrived =
+      std::max({file.born.seconds, file.modified.seconds, file.changed.seconds, object.parents_renamed});
   std::optional<Expiry> first;
   for (const LifecycleRule& rule : bucket.lifecycle) {
-    const i64 at = rule.days != 0 ? midnight_after(written, rule.days) : rule.date;
+    const i64 at = rule.days != 0 ? midnight_after(arrived, rule.days) : rule.date;
     if (at != 0 && (!first || at < first->at) && rule_applies(rule, key, object)) first = Expiry{at, rule.id};
   }
   return first;

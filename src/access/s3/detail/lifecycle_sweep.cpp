@@ -56,7 +56,7 @@ class LifecycleSweep {
   }
   void look_tomorrow() { is_due(midnight_after(now_, 0)); }
 
-  // What is written after now expires no earlier than this.
+  // What gets its key after now expires no earlier than this.
   void expect_new_objects(const LifecycleRule& rule) {
     for (const u32 days : {rule.days, rule.noncurrent_days, rule.upload_days})
       if (days != 0) is_due(midnight_after(now_, days));
@@ -153,7 +153,7 @@ class LifecycleSweep {
       ++bucket_.context.expired_objects;
     }
     lock.reset();
-    if (!expired.empty()) co_await prune_after_delete(bucket_, std::move(at));
+    if (!expired.empty()) co_await prune_after_delete(bucket_, std::move(at), Prune::expired);
     co_return Result<void>();
   }
 
@@ -162,11 +162,12 @@ class LifecycleSweep {
     const KeyFilter filter{std::move(prefix), ""};
     const runtime::Instant began = env.now();
     const bool with_history = bucket_.record.versioning != Versioning::off;
+    std::set<std::string> unreadable;
     for (std::string lowest;;) {
       co_await check_unchanged();
       const Freshness freshness{env.now(), began};
       const std::vector<ListedKey> keys =
-          co_await walk_keys(bucket_, filter, freshness, lowest, kSweepBatch, with_history);
+          co_await walk_keys(bucket_, filter, freshness, lowest, kSweepBatch, with_history, &unreadable);
       NearbyDirectories directories;
       std::vector<Task<Result<void>>> sweeps;
       sweeps.reserve(keys.size());
@@ -174,9 +175,14 @@ class LifecycleSweep {
         sweeps.push_back(sweep_key(listed.key, co_await directories.of(bucket_, listed)));
       const std::vector<Result<void>> outcomes = co_await run_batched(env, std::move(sweeps));
       for (std::size_t i = 0; i < keys.size(); ++i) co_await tolerate(outcomes[i], keys[i].key);
-      if (keys.size() < kSweepBatch) co_return Result<void>();
+      if (keys.size() < kSweepBatch) break;
       lowest = filter.successor(keys.back().key);
     }
+    const Result<void> skipped =
+        fail(Errc::access_denied,
+             fmt::format("user {}, who set the rules, cannot read this directory", bucket_.caller.uid));
+    for (const std::string& directory : unreadable) co_await tolerate(skipped, directory);
+    co_return Result<void>();
   }
 
   Task<Result<void>> abort_if_expired(std::string id) {

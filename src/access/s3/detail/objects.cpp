@@ -3,10 +3,13 @@
 #include <fcntl.h>
 
 #include <algorithm>
+#include <ranges>
 
 #include "access/s3/detail/beside_main.h"
 #include "access/s3/detail/fencing.h"
+#include "access/s3/detail/history.h"
 #include "access/s3/detail/text.h"
+#include "meta/renamed_at.h"
 
 namespace claudefs::access::s3 {
 namespace {
@@ -39,7 +42,30 @@ Task<Result<std::optional<Inode>>> search(const OpenBucket& bucket, const Inode&
   co_return co_await bucket.lookup(directory.id, std::move(name));
 }
 
+// A replica, a clone or a restored file is the same version. A copy under another key is not, nor is one
+// whose original is in the history. In a paired volume the key says nothing: another site may have renamed
+// the file.
+Task<Result<bool>> is_same_version(const OpenBucket& bucket, const Location& at, const Object& copy) {
+  if (copy.copied_version.empty() || bucket.record.versioning == Versioning::off) co_return false;
+  if (!copy.record.original || copy.record.original->key_digest != digest_of_key(at.key)) {
+    if (bucket.reads().proxy() != nullptr) co_return client::needs_main();
+    if (!co_await bucket.context.volumes.is_paired(bucket.files())) co_return false;
+  }
+  co_return !co_await has_noncurrent_version(bucket, at, copy.copied_version);
+}
+
+i64 last_rename_of_parents(const Location& at) {
+  i64 last = 0;
+  for (const Inode& directory : at.directories | std::views::drop(1))
+    last = std::max(last, meta::renamed_at(directory));
+  return last;
+}
+
 }  // namespace
+
+ObjectRecord Object::stored_record() const {
+  return stored.empty() ? ObjectRecord() : wire::decode<ObjectRecord>(stored).value_or(ObjectRecord());
+}
 
 std::string Location::parent_path(std::size_t count) const {
   std::size_t length = count;
@@ -87,11 +113,16 @@ Task<Result<Location>> locate(const OpenBucket& bucket, std::string key, const L
       found = co_await follow_link(bucket, at.parent_path(at.directories.size()));
     at.is_blocked = !found || found->type != FileType::directory;
     if (at.is_blocked) co_return at;
+    if (bucket.hides_snapshots && client::is_in_snapshot(found->id) &&
+        !client::is_in_snapshot(bucket.tree.root()))
+      co_return at;
     at.directories.push_back(std::move(*found));
   }
   if (!at.name.empty()) at.entry = co_await search(bucket, at.directories.back(), at.name);
   co_return at;
 }
+
+std::string digest_of_key(std::string_view key) { return digest_of(Algorithm::md5, key).substr(0, 8); }
 
 // A restore from the bucket sets the data version back, so the time counts too.
 std::string synthetic_etag(const Inode& inode) {
@@ -103,15 +134,15 @@ std::string synthetic_etag(const Inode& inode) {
 
 Object object_of(client::Reads files, Inode inode, Buffer stored) {
   Object object{.inode = std::move(inode), .stored = std::move(stored)};
-  if (!object.stored.empty())
-    object.record = wire::decode<ObjectRecord>(object.stored).value_or(ObjectRecord());
+  object.record = object.stored_record();
   Content& content = object.record.content;
+  const bool is_original = content.inode == object.inode.id &&
+                           (!object.record.original || object.record.original->born == object.inode.born);
   if (object.is_directory()) {
     // Only a directory that was PUT is bound to its record.
     content = {.inode = content.inode, .etag = to_hex(digest_of(Algorithm::md5, ""))};
-  } else if (content.inode != object.inode.id || content.data_version != object.inode.data_version) {
-    // `cp -a` copies the record, but the version ID stays with the original.
-    if (content.inode != InodeId{} && content.inode != object.inode.id) object.record.version.clear();
+  } else if (!is_original || content.data_version != object.inode.data_version) {
+    if (content.inode != InodeId{} && !is_original) object.copied_version.swap(object.record.version);
     const std::optional<client::SnapshotInode> original = files.snapshot_inode(object.inode.id);
     if (!original || original->inode != content.inode || content.data_version != object.inode.data_version)
       std::erase_if(object.record.headers, describes_content);
@@ -141,13 +172,18 @@ Task<Result<void>> replace_record(client::FileSystem& files, Object object, Obje
 Task<Result<std::optional<Object>>> current_object(const OpenBucket& bucket, const Location& at) {
   if (at.name.empty() && at.has_parents()) {
     Object directory = co_await load_object(bucket.reads(), at.directories.back());
+    directory.parents_renamed = last_rename_of_parents(at);
     if (directory.is_listed()) co_return directory;
   }
   std::optional<Inode> file = at.entry;
   if (file && file->type == FileType::symlink) file = co_await follow_link(bucket, at.key);
   if (!file || file->type != FileType::regular) co_return std::nullopt;
   Object object = co_await load_object(bucket.reads(), std::move(*file));
-  if (!at.has_file()) object.record.version.clear();  // that of the link's target
+  object.parents_renamed = last_rename_of_parents(at);
+  if (!at.has_file())
+    object.record.version.clear();  // that of the link's target
+  else if (co_await is_same_version(bucket, at, object))
+    object.record.version = object.copied_version;
   co_return object;
 }
 

@@ -13,7 +13,13 @@ struct Object {
   ObjectRecord record;  // its content is valid, and has an ETag
   bool is_delete_marker = false;
   Buffer stored = {};  // the record as it was read
+  // The version ID in a record that was written for another inode. current_object() decides whether it
+  // counts.
+  std::string copied_version = {};
+  i64 parents_renamed = 0;  // when a directory in its key was last renamed
 
+  // Change this and not `record`, which lacks what is valid only at another site or under another name.
+  ObjectRecord stored_record() const;
   bool is_directory() const { return inode.type == FileType::directory; }
   bool was_put() const { return record.content.inode != InodeId{}; }  // of a directory
   // Whether a directory is an object itself.
@@ -44,6 +50,7 @@ Result<void> check_new_key(std::string_view key);
 // Directories that the key shares with `nearby` are taken from there.
 Task<Result<Location>> locate(const OpenBucket& bucket, std::string key, const Location* nearby = nullptr);
 
+std::string digest_of_key(std::string_view key);  // for Original
 // An ETag that does not come from the content. Its dash tells clients that it is no MD5.
 std::string synthetic_etag(const Inode& inode);
 Object object_of(client::Reads files, Inode inode, Buffer stored);  // `stored` may be empty

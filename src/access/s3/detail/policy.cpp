@@ -250,6 +250,16 @@ bool Policy::is_public() const {
                              [](const PolicyStatement& each) { return each.allows && each.is_for_all; });
 }
 
+PublicAccess public_access_of(const Bucket& bucket) {
+  const std::optional<PublicAccessBlock>& block = bucket.public_access_block;
+  if (!bucket.policy.empty() && !(block && block->restrict_buckets))
+    if (const Result<Policy> policy = Policy::parse(bucket.policy, bucket.name);
+        policy && policy->is_public())
+      return PublicAccess::granted;
+  if (block && block->ignore_acls) return PublicAccess::none;
+  return bucket.acl == CannedAcl::owner_only ? PublicAccess::possible : PublicAccess::granted;
+}
+
 Policy::Verdict Policy::judge(const PolicyQuestion& question, bool ignores_public_grants) const {
   Verdict verdict = Verdict::none;
   for (const PolicyStatement& statement : statements) {

@@ -147,11 +147,13 @@ Task<Result<FilePtr>> stage_object(const OpenBucket& bucket, std::string key, Wr
   }
 }
 
-Task<Result<Object>> seal_object(client::FileSystem& files, FilePtr file, ObjectRecord record) {
+Task<Result<Object>> seal_object(client::FileSystem& files, FilePtr file, ObjectRecord record,
+                                 std::string key) {
   co_await file->sync();
   Inode inode = co_await file->stat();
   record.content.inode = record.acl.inode = inode.id;
   record.content.data_version = inode.data_version;
+  record.original = Original{inode.born, digest_of_key(key)};
   co_await store_record(files, inode.id, record);
   co_return Object{std::move(inode), std::move(record)};
 }
@@ -189,7 +191,7 @@ Task<Result<Object>> commit_object(OpenBucket& bucket, std::string key, FilePtr 
   const std::optional<meta::RetentionChange> retention = co_await plan_lock(bucket, asked_lock);
   if (now->versioning == Versioning::enabled) record.version = random_hex(bucket.context.env, 16);
   for (const Inode& source : origin.sources) co_await restrict_like(source, file);
-  const Object object = co_await seal_object(bucket.files(), file, std::move(record));
+  const Object object = co_await seal_object(bucket.files(), file, std::move(record), key);
 
   Result<void> done = fail(Errc::exists);
   Catalog::Lock lock;

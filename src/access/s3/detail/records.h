@@ -25,7 +25,7 @@ struct PartRun {  // consecutive parts of one size
   static auto fields(auto& self) { return field_list(self.size, self.count); }
 };
 
-// Valid only while the file has this inode and data version: a mount may change or copy it.
+// Valid only for the original file, while it has this data version: a mount may change or copy it.
 struct Content {
   InodeId inode{};
   u64 data_version = 0;
@@ -52,6 +52,13 @@ struct ObjectAcl {
   static auto fields(auto& self) { return field_list(self.readers, self.inode, self.bucket); }
 };
 
+// The file that a record was written for. Another site may give its inode number to a replica.
+struct Original {
+  meta::Time born = {};
+  std::string key_digest;
+  static auto fields(auto& self) { return field_list(self.born, self.key_digest); }
+};
+
 struct ObjectRecord {
   Content content;
   std::string version;  // empty: the null version
@@ -65,9 +72,10 @@ struct ObjectRecord {
   // It became the latest version again, and kept its link in the history. If it has lost its key since, a
   // mount has taken it, and may have written to it in a private place.
   bool was_restored = false;
+  std::optional<Original> original = {};  // empty in a directory, and up to 0.4.0
   static auto fields(auto& self) {
     return field_list(self.content, self.version, self.headers, self.tags, self.is_implied, self.creator,
-                      self.is_copied_in_place, self.is_encrypted, self.acl, self.was_restored);
+                      self.is_copied_in_place, self.is_encrypted, self.acl, self.was_restored, self.original);
   }
 };
 

@@ -134,12 +134,12 @@ Task<Result<Deleted>> delete_locked(const OpenBucket& bucket, const Location& at
   co_return Deleted();
 }
 
-Task<void> prune_after_delete(const OpenBucket& bucket, Location at) {
+Task<void> prune_after_delete(const OpenBucket& bucket, Location at, Prune which) {
   if (!at.entry) {  // a directory's own key or an old version is gone, and nothing was emptied
     const Result<Object> deepest = co_await load_object(bucket.files(), at.directories.back());
     if (!deepest || !deepest->record.is_implied) co_return;
   }
-  co_await prune_parents(bucket, std::move(at), Prune::emptied);
+  co_await prune_parents(bucket, std::move(at), which);
 }
 
 Task<Result<Deleted>> delete_object(const OpenBucket& bucket, std::string key, std::string version,
@@ -150,7 +150,7 @@ Task<Result<Deleted>> delete_object(const OpenBucket& bucket, std::string key, s
   const Deleted deleted = co_await delete_locked(bucket, at, version, conditions, bypass_governance);
   lock.reset();
   if (at.entry || (at.has_parents() && at.name.empty()) || !version.empty())
-    co_await prune_after_delete(bucket, std::move(at));
+    co_await prune_after_delete(bucket, std::move(at), Prune::emptied);
   co_return deleted;
 }
 

@@ -6,6 +6,7 @@
 
 #include "access/s3/tests/gateway_fixture.h"
 #include "client/retention.h"
+#include "meta/renamed_at.h"
 
 namespace claudefs::access::s3 {
 namespace {
@@ -53,6 +54,60 @@ TEST_F(S3Lifecycle, ExpiresOnlyWhatItSelectsAndIsIdleUntilThen) {
   EXPECT_FALSE(stat("logs/a"));
   sweep_after(9);
   EXPECT_EQ(listed(key), "logs/small other");
+}
+
+TEST_F(S3Lifecycle, ContentAgesFromWhenItGotItsKey) {
+  ok(cluster.router.call_raw(ShardId{0}, meta::SetLevel::kKind, {},
+                             wire::encode(meta::SetLevel{meta::kRenamedAtLevel})));
+  for (const char* name : {"tmp/old", "tmp/busy/old", "tmp/written", "file", "tree/a/key", "tmp2/key"})
+    call("PUT", name);
+  node.jump_clock(std::chrono::days(20));
+  const path::File file = ok(tree->open("data/tmp/written", {}, O_WRONLY));
+  ok(file.write(0, Buffer::copy_of("new")));
+  ok(file.close());
+  ok(tree->set_attributes("data/tmp/written", {.modified = meta::Time{1, 0}}));  // as cp -p does
+  ok(tree->rename("data/file", "data/tmp/file", {}));
+  ok(tree->rename("data/tree", "data/tmp/tree", {}));
+  ok(tree->rename("data/tmp2", "data/tmp3", {}));
+  for (const char* name : {"tmp/busy/new", "tmp/tree/new"}) call("PUT", name);
+  set_rule("<Filter><Prefix>tmp</Prefix></Filter><Expiration><Days>7</Days></Expiration>");
+  sweep_after(0);
+  EXPECT_EQ(listed(key), "tmp/busy/new tmp/file tmp/tree/a/key tmp/tree/new tmp/written tmp3/key");
+  EXPECT_EQ(call("GET", "tmp/tree/a/key").headers["x-amz-expiration"],
+            call("GET", "tmp/file").headers["x-amz-expiration"]);
+  sweep_after(8);
+  EXPECT_EQ(listed(key), "");
+}
+
+TEST_F(S3Lifecycle, OnlyHidesTheDirectoriesOfMounts) {
+  ok(tree->make_directories("data/logs/service", {}));
+  for (const char* name : {"logs/service/key", "logs/service/implied/key"}) call("PUT", name);
+  set_rule(kAllAfterOneDay);
+  sweep_after(2);
+  EXPECT_EQ(listed(key) + listed(key, {{"delimiter", "/"}}), "");
+  EXPECT_TRUE(stat("logs/service"));
+  EXPECT_FALSE(stat("logs/service/implied"));
+}
+
+TEST_F(S3Lifecycle, ReportsADirectoryThatItsAuthorCannotRead) {
+  call("PUT", "private/key");
+  chmod("private", 0700);
+  ok(tree->set_attributes("data", {.uid = 1001}));
+  key = add_user(1001);
+  set_rule(kAllAfterOneDay);
+  sweep_after(2);
+  EXPECT_EQ(failures, 1u);
+}
+
+TEST_F(S3Lifecycle, RepliesWithTheTransitionSizeThatWasSet) {
+  const std::string header = "x-amz-transition-default-minimum-object-size";
+  set_rule(kAllAfterOneDay);
+  EXPECT_EQ(call("GET", "", {{"lifecycle", ""}}).headers[header], "all_storage_classes_128K");
+  const std::string varies = "varies_by_storage_class";
+  EXPECT_EQ(call("PUT", "", {{"lifecycle", ""}}, lifecycle_document(kAllAfterOneDay), {{header, varies}})
+                .headers[header],
+            varies);
+  EXPECT_EQ(call("GET", "", {{"lifecycle", ""}}).headers[header], varies);
 }
 
 TEST_F(S3Lifecycle, TheGatewayAppliesRulesSoonAfterItStarts) {

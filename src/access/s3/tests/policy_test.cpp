@@ -72,6 +72,53 @@ TEST_F(S3Policy, GrantsOnlyItsKeysAndActionsWithinItsAuthorsRights) {
   EXPECT_EQ(listed(guest, {{"prefix", "open/"}}), "open/key open/roots");
 }
 
+TEST_F(S3Policy, AListingHasWhatItsUserOrTheAuthorSees) {
+  chmod("", 0777);
+  for (const char* name : {"guests/key", "secret"}) call_as(guest, "PUT", name, {}, "content");
+  for (const char* name : {"closed", "guests", "open/key", "secret"}) chmod(name, 0700);
+  ASSERT_EQ(set_policy({policy_statement("Allow", "1002", "*", "*")}), 204u);
+  EXPECT_EQ(listed(guest), "closed/key guests/key open/key secret");
+  EXPECT_EQ(listed(guest, {{"versions", ""}}), listed(guest));
+  EXPECT_EQ(listed(guest, {{"max-keys", "2"}}), "closed/key guests/key");
+  EXPECT_EQ(listed(guest, {{"prefix", "guests/"}}), "guests/key");
+  const XmlElement page = parse_xml(call_as(guest, "GET", "").body, "ListBucketResult").value();
+  for (const XmlElement* row : page.all("Contents"))
+    EXPECT_EQ(row->text_of("ETag"), call_as(guest, "GET", row->text_of("Key")).headers["ETag"]);
+}
+
+TEST_F(S3Policy, AGrantHoldsInAStickyDirectory) {
+  chmod("", 0755);
+  chmod("open", 01777);
+  ASSERT_EQ(set_policy({policy_statement("Allow", "1002", "*", "/*")}), 204u);
+  EXPECT_EQ(call_as(guest, "PUT", "open/key").status, 200u);
+  set_versioning(Versioning::enabled);
+  EXPECT_EQ(call_as(guest, "DELETE", "open/key").status, 204u);
+  EXPECT_EQ(call_as(guest, "DELETE", "open/key", {{"versionId", "null"}}).status, 204u);
+}
+
+TEST_F(S3Policy, NamingAVersionEvadesNoDenial) {
+  ASSERT_EQ(set_policy({policy_statement("Deny", "*", "GetObject", "/*"),
+                        policy_statement("Deny", "*", "DeleteObject", "/*")}),
+            204u);
+  const http::Fields null{{"versionId", "null"}};
+  for (const char* method : {"GET", "DELETE"})
+    EXPECT_EQ(call_as(owner, method, "open/key", null).status, 403u);
+  EXPECT_EQ(
+      call_as(owner, "PUT", "copy", {}, "", {{"x-amz-copy-source", "data/open/key?versionId=null"}}).status,
+      403u);
+}
+
+TEST_F(S3Policy, ABucketIsPublicWhileItsGrantsAreInEffect) {
+  const auto access = [this] { return public_access_of(ok(catalog->find_bucket("data")).value()); };
+  EXPECT_EQ(access(), PublicAccess::none);
+  lift_block();
+  EXPECT_EQ(access(), PublicAccess::possible);
+  ASSERT_EQ(set_policy({policy_statement("Allow", "*", "GetObject", "/*")}), 204u);
+  EXPECT_EQ(access(), PublicAccess::granted);
+  ok(catalog->update_bucket("data", [](Bucket& bucket) { bucket.public_access_block.emplace(); }));
+  EXPECT_EQ(access(), PublicAccess::none);
+}
+
 TEST_F(S3Policy, GrantsNothingInADirectoryThatTakesTheBucketsPath) {
   const std::string statement = policy_statement("Allow", "1002", "GetObject", "/*");
   ASSERT_EQ(set_policy({statement}), 204u);

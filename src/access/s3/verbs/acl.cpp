@@ -135,8 +135,7 @@ Reply put_object_acl(Call& call) {
     if (!direct)
       co_return invalid_request("the key leads through a symbolic link; publish its target by its own key");
   }
-  // As it is stored: the version that a symbolic link or the history shows may differ.
-  ObjectRecord record = (co_await load_object(bucket.files(), object.inode)).record;
+  ObjectRecord record = object.stored_record();
   record.acl = acl_in(bucket.record, readers);
   record.acl.inode = object.inode.id;
   co_await replace_record(bucket.files(), object, std::move(record));

@@ -2,6 +2,7 @@
 // policy's author, and one that only an ACL allows as a guest.
 #include <algorithm>
 
+#include "access/s3/detail/history.h"
 #include "access/s3/detail/object_lock.h"
 #include "access/s3/detail/uploads.h"
 #include "access/s3/verbs/verbs.h"
@@ -30,21 +31,21 @@ const Action* action_for(std::string_view name, const std::string& version) {
   return action;
 }
 
-// What a request does besides its own action.
-std::vector<const Action*> further_actions(const http::Request& request, const Wanted& wanted) {
-  std::vector<const Action*> actions;
-  const bool puts = wanted.action == "PutObject";
+// A request's own action, and what it does besides.
+std::vector<const Action*> actions_of(const http::Request& request, std::string_view own,
+                                      const std::string& version) {
+  std::vector<const Action*> actions{action_for(own, version)};
+  const bool puts = own == "PutObject";
   const auto add_if = [&](bool applies, std::string_view name) {
-    if (applies) actions.push_back(action_for(name, puts ? "" : wanted.version));
+    if (applies) actions.push_back(action_for(name, puts ? "" : version));
   };
-  add_if(wanted.action == "GetObjectAttributes", "GetObject");
+  add_if(own == "GetObjectAttributes", "GetObject");
   add_if(puts && parse_canned_acl(request).value_or(CannedAcl::owner_only) != CannedAcl::owner_only,
          "PutObjectAcl");
   add_if(puts && !request.header("x-amz-tagging").empty(), "PutObjectTagging");
   add_if(puts && !request.header("x-amz-object-lock-mode").empty(), "PutObjectRetention");
   add_if(puts && !request.header("x-amz-object-lock-legal-hold").empty(), "PutObjectLegalHold");
-  add_if(bypasses_governance(request) &&
-             (wanted.action == "DeleteObject" || wanted.action == "PutObjectRetention"),
+  add_if(bypasses_governance(request) && (own == "DeleteObject" || own == "PutObjectRetention"),
          "BypassGovernanceRetention");
   return actions;
 }
@@ -65,7 +66,18 @@ Task<Result<Pairs>> condition_values(const Call& call, const OpenBucket& bucket,
   co_return values;
 }
 
-// Errors: access_denied, if the caller's own rights fall short.
+// In a sticky directory, the right to write does not cover the objects of other users.
+Task<Result<void>> check_own_removal(const OpenBucket& bucket, const Location& at, std::string version) {
+  if (!version.empty() && bucket.record.versioning != Versioning::off) {
+    const History history = co_await History::load(bucket, at, co_await current_object(bucket, at));
+    if (const std::optional<ArchivedVersion> old = history.find(version))
+      co_return co_await history.check_may_remove(*old).result();
+  }
+  if (at.entry) co_await check_may_remove(bucket, at.directories.back(), at.entry->uid);
+  co_return Result<void>();
+}
+
+// Errors: those with status 403, if the caller's own rights fall short.
 Task<Result<void>> check_own_rights(const Call& call, const OpenBucket& bucket, const Wanted& wanted,
                                     Rights rights) {
   if (rights == Rights::read || rights == Rights::change) {
@@ -81,7 +93,9 @@ Task<Result<void>> check_own_rights(const Call& call, const OpenBucket& bucket, 
   const meta::Access want = rights == Rights::list    ? meta::kMayRead
                             : rights == Rights::write ? meta::kMayWrite
                                                       : 0;
-  co_return co_await bucket.check_access(at.directories.back(), want | meta::kMayExecute).result();
+  co_await bucket.check_access(at.directories.back(), want | meta::kMayExecute);
+  if (rights == Rights::write) co_await check_own_removal(bucket, at, wanted.version);
+  co_return Result<void>();
 }
 
 // Errors: AccessDenied, if a statement denies the request.
@@ -94,16 +108,19 @@ Task<Result<bool>> is_granted_by_policy(const Call& call, const OpenBucket& buck
                                                          : bucket.record.name + "/" + wanted.key};
   if (!call.is_anonymous) question.user = bucket.caller.uid;
   question.values = co_await condition_values(call, bucket, wanted);
-  std::vector<const Action*> actions = further_actions(call.request, wanted);
-  actions.push_back(action_for(wanted.action, wanted.version));
-  bool is_granted = true;
-  for (const Action* action : actions) {
+  const auto verdict_on = [&](const Action* action) {
     question.action = action;
-    const Policy::Verdict verdict = policy->judge(question, is_restricted);
-    if (verdict == Policy::Verdict::deny)
+    return policy->judge(question, is_restricted);
+  };
+  std::vector<const Action*> deniable = actions_of(call.request, wanted.action, wanted.version);
+  const bool is_granted = std::ranges::all_of(
+      deniable, [&](const Action* each) { return verdict_on(each) == Policy::Verdict::allow; });
+  // POSIX rights allow what no statement denies, so naming a version must not evade a denial.
+  if (!wanted.version.empty())
+    std::ranges::copy(actions_of(call.request, wanted.action, ""), std::back_inserter(deniable));
+  for (const Action* action : deniable)
+    if (verdict_on(action) == Policy::Verdict::deny)
       co_return access_denied(fmt::format("the bucket policy denies s3:{}", action->name));
-    is_granted &= verdict == Policy::Verdict::allow;
-  }
   co_return is_granted;
 }
 
@@ -136,7 +153,8 @@ Task<Result<OpenBucket>> authorize(const Call& call, OpenBucket bucket, Wanted w
   if (!call.is_anonymous) {
     const Rights rights = action_for(wanted.action, wanted.version)->rights;
     const Result<void> own = co_await check_own_rights(call, bucket, wanted, rights).result();
-    if (!failed_with(own, Errc::access_denied)) co_return bucket;  // the operation reports other errors
+    bucket.lists_as_author = is_granted && rights == Rights::list && bucket.caller.uid != 0;
+    if (own || fault_of(own.error()).status != 403) co_return bucket;  // the operation reports other errors
   }
   co_return std::move(*granted);
 }

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <span>
 
 #include "access/s3/detail/directories.h"
 #include "access/s3/detail/history.h"
@@ -20,6 +21,7 @@ struct ListRow {
   std::optional<Object> object;  // empty: a common prefix
   bool is_latest = true;
   u64 sequence = 0;  // older versions have lower ones
+  bool is_readable = true;
 };
 
 // What the three listings have in common.
@@ -98,9 +100,10 @@ Task<Result<void>> add_history_rows(const OpenBucket& bucket, const ListQuery& q
 }
 
 // An MD5 would tell about content that the caller cannot read.
-Task<void> hide_unreadable_etag(const OpenBucket& bucket, Object& object) {
-  const Result<void> readable = co_await bucket.check_access(object.inode, meta::kMayRead).result();
-  if (!readable) object.record.content.etag = synthetic_etag(object.inode);
+Task<void> hide_unreadable_etag(const OpenBucket& bucket, ListRow& row) {
+  const Result<void> readable = co_await bucket.check_access(row.object->inode, meta::kMayRead).result();
+  row.is_readable = readable.has_value();
+  if (!readable) row.object->record.content.etag = synthetic_etag(row.object->inode);
 }
 
 Task<Result<std::vector<ListRow>>> try_rows_of(const OpenBucket& bucket, const ListQuery& query,
@@ -110,7 +113,7 @@ Task<Result<std::vector<ListRow>>> try_rows_of(const OpenBucket& bucket, const L
   if (std::optional<Object> current = co_await current_object(bucket, at))
     rows.push_back({key, std::move(current)});
   if (query.with_history) co_await add_history_rows(bucket, query, at, rows);
-  for (ListRow& row : rows) co_await hide_unreadable_etag(bucket, *row.object);
+  for (ListRow& row : rows) co_await hide_unreadable_etag(bucket, row);
   co_return rows;
 }
 
@@ -145,9 +148,9 @@ Task<Result<std::vector<ListRow>>> rows_of_file(const OpenBucket& bucket, const 
                                                 std::string key, Inode file) {
   Result<Object> object = co_await load_object(bucket.files(), std::move(file)).result();
   if (!object) co_return co_await rows_of(bucket, query, {std::move(key)}, nullptr).result();
-  co_await hide_unreadable_etag(bucket, *object);
   std::vector<ListRow> rows;
   rows.push_back({std::move(key), std::move(*object)});
+  co_await hide_unreadable_etag(bucket, rows.back());
   co_return rows;
 }
 
@@ -181,24 +184,56 @@ Task<Result<std::vector<ListRow>>> rows_of_keys(const OpenBucket& bucket, const 
   co_return rows;
 }
 
+// More than a page, unless the listing ends.
+Task<Result<std::vector<ListRow>>> read_rows(const OpenBucket& bucket, const ListQuery& query) {
+  const bool inside_key = !query.version_marker.empty() && !query.filter.common_prefix_of(query.marker);
+  std::string lowest = inside_key ? query.marker : query.filter.successor(query.marker);
+  std::vector<ListRow> rows;
+  for (bool more = true; more && rows.size() <= query.max_keys;) {
+    // Any key may have a page of versions, so these come in small batches.
+    const std::size_t count =
+        std::clamp<u64>(query.max_keys + 1 - rows.size(), 4, query.with_history ? 32 : kMaxPageKeys + 1);
+    const std::vector<ListedKey> keys =
+        co_await walk_keys(bucket, query.filter, query.freshness, lowest, count, query.with_history);
+    for (ListRow& row : co_await rows_of_keys(bucket, query, keys)) rows.push_back(std::move(row));
+    more = keys.size() == count;
+    if (more) lowest = query.filter.successor(keys.back().key);
+  }
+  co_return rows;
+}
+
+// Each key gets the rows of the user who sees more of it.
+std::vector<ListRow> merge_rows(std::span<ListRow> own, std::span<ListRow> granted) {
+  const auto take = [](std::span<ListRow>& rows, const std::string& key) {
+    const auto count = std::ranges::upper_bound(rows, key, {}, &ListRow::key) - rows.begin();
+    return std::exchange(rows, rows.subspan(count)).first(count);
+  };
+  const auto visible = [](std::span<ListRow> rows) {
+    return std::pair(rows.size(), std::ranges::count(rows, true, &ListRow::is_readable));
+  };
+  std::vector<ListRow> merged;
+  while (!own.empty() || !granted.empty()) {
+    const bool own_is_next = granted.empty() || (!own.empty() && own.front().key < granted.front().key);
+    const std::string key = (own_is_next ? own : granted).front().key;
+    const std::span<ListRow> first = take(own, key), second = take(granted, key);
+    std::ranges::move(visible(first) >= visible(second) ? first : second, std::back_inserter(merged));
+  }
+  return merged;
+}
+
 Task<Result<ListPage>> read_page(const Call& call, ListQuery query) {
   Context& context = call.context;
   if (const runtime::Instant* began = context.listings.find(query.cursor(call, query.marker));
       began != nullptr && !call.request.query.contains("list-type") &&
       context.env.now() - *began < kListingRemembered)
     query.freshness.listing = *began;
-  const bool inside_key = !query.version_marker.empty() && !query.filter.common_prefix_of(query.marker);
-  std::string lowest = inside_key ? query.marker : query.filter.successor(query.marker);
   ListPage page;
-  for (bool more = true; more && page.rows.size() <= query.max_keys;) {
-    // Any key may have a page of versions, so these come in small batches.
-    const std::size_t count =
-        std::clamp<u64>(query.max_keys + 1 - page.rows.size(), 4, query.with_history ? 32 : kMaxPageKeys + 1);
-    const std::vector<ListedKey> keys =
-        co_await walk_keys(*call.bucket, query.filter, query.freshness, lowest, count, query.with_history);
-    for (ListRow& row : co_await rows_of_keys(*call.bucket, query, keys)) page.rows.push_back(std::move(row));
-    more = keys.size() == count;
-    if (more) lowest = query.filter.successor(keys.back().key);
+  page.rows = co_await read_rows(*call.bucket, query);
+  if (call.bucket->lists_as_author) {
+    const OpenBucket as_author = call.bucket->on_behalf_of(call.bucket->record.policy_author);
+    Result<std::vector<ListRow>> granted = co_await read_rows(as_author, query).result();
+    co_await ignoring(granted, Errc::access_denied);
+    if (granted) page.rows = merge_rows(page.rows, *granted);
   }
   page.is_truncated = query.max_keys != 0 && page.rows.size() > query.max_keys;
   page.rows.resize(std::min<u64>(page.rows.size(), query.max_keys));

@@ -30,8 +30,7 @@ Reply put_object_tagging(Call& call) {
   const Catalog::Lock lock = co_await bucket.lock(call.key);
   const Object object = co_await find_readable(bucket, call.key, call.parameter("versionId"), call.headers);
   co_await bucket.check_access(object.inode, meta::kMayWrite);
-  // As it is stored: the version that a symbolic link or the history shows may differ.
-  ObjectRecord record = (co_await load_object(bucket.files(), object.inode)).record;
+  ObjectRecord record = object.stored_record();
   record.tags = std::move(tags);
   co_await replace_record(bucket.files(), object, std::move(record));
   call.add_version_header(object);

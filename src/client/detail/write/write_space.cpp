@@ -6,6 +6,7 @@
 #include "base/probe.h"
 #include "data/capacity.h"
 #include "data/space_reservation.h"
+#include "meta/volume_policies.h"
 
 namespace claudefs::client {
 namespace {
@@ -54,6 +55,8 @@ void WriteSpace::accept(std::shared_ptr<data::ChunkIo> io) {
 bool WriteSpace::try_reserve() {
   std::shared_ptr<data::ChunkIo> io = state_.session.chunk_io();
   if (bytes_ == 0 || io->reservation() == nullptr) return true;
+  // Inline records, with which owners withdraw access and lifecycle rules free space.
+  if (bytes_ <= meta::kInlineMax && state_.session.volume().name == meta::kS3CatalogVolume) return true;
   if (!io->reservation()->covers(bytes_)) return false;
   accept(std::move(io));
   return true;
