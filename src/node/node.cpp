@@ -13,6 +13,7 @@
 #include "net/server_control.h"
 #include "node/client_rights.h"
 #include "node/log_damage.h"
+#include "node/metadata_space.h"
 #include "node/node_keeper.h"
 #include "node/outdated_clients.h"
 #include "node/secret_state.h"
@@ -95,7 +96,7 @@ u64 Node::log_bytes() const { return journal_->disk_bytes() + kv_->disk_bytes() 
 u64 Node::log_bytes_wanted() const {
   const u64 most = journal_bytes_ + kRaftFilesMost * raft_file_bytes_;
   const u64 logs = std::min(most, journal_->disk_bytes() + raft_->log_bytes());
-  return most - logs + kv_->room_to_flush();
+  return most - logs + working_space_of(*kv_);
 }
 
 runtime::Task<Result<void>> Node::watch_disks() {
@@ -384,6 +385,10 @@ runtime::Task<Result<void>> Node::start_serving() {
   background_->spawn(alert_of_data_loss(*this));
   for (std::size_t i = 0; i < devices_.disks.size(); ++i) background_->spawn(watch_data_path(i));
   background_->spawn(watch_home_paths());
+  background_->spawn(watch_metadata_space(*this, *kv_, [this] {
+    return MetadataDevice{options_.directories.has_fast() ? devices().back() : devices().front(),
+                          log_bytes_wanted()};
+  }));
   background_->spawn(keys_.run(*kv_));
   background_->spawn(sites_->run(server_.get()));
   background_->spawn(checkpoint_new_log_files(*this, nodes_));

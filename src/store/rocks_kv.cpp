@@ -21,6 +21,7 @@
 #include "runtime/thread_lock.h"
 #include "store/detail/rocks_files.h"
 #include "store/inspect.h"
+#include "store/kv_compaction.h"
 #include "store/kv_uncached.h"
 #include "store/memory_kv.h"
 
@@ -299,7 +300,7 @@ class RocksSnapshot final : public RocksReader {
 };
 
 // One reactor's view of the database.
-class RocksKv final : public RocksReader, public Rewritable {
+class RocksKv final : public RocksReader, public Rewritable, public Compactable {
  public:
   RocksKv(runtime::Env& env, std::string directory, std::shared_ptr<rocksdb::DB> db, u64 write_buffer_bytes,
           CipherPtr cipher)
@@ -434,6 +435,19 @@ class RocksKv final : public RocksReader, public Rewritable {
     co_return Result<void>();
   }
 
+  void compact_removals(u64 share) override {
+    std::vector<rocksdb::LiveFileMetaData> live;
+    db_->GetLiveFilesMetaData(&live);
+    u64 rows = 0, removals = 0;
+    for (const rocksdb::LiveFileMetaData& file : live) {
+      rows += file.num_entries;
+      if (file.level < db_->NumberLevels() - 1) removals += file.num_deletions;
+    }
+    if (removals == 0 || removals < rows / share) return;
+    const rocksdb::Status status = db_->SuggestCompactRange(db_->DefaultColumnFamily(), nullptr, nullptr);
+    CFS_CHECK(status.ok());  // it only marks files
+  }
+
   bool is_stalled() const override {
     if ((is_first_ ? progress_->snapshots : snapshots_).has_hung_read(env_.now())) return true;
     const u64 writes = progress_->writes;
@@ -481,16 +495,17 @@ class RocksKv final : public RocksReader, public Rewritable {
 };
 
 // Rewriting files changes no row, so it may bypass the caches.
-class CachedRocksKv final : public KvWrapper, public Rewritable, public LayeredKv {
+class CachedRocksKv final : public KvWrapper, public Rewritable, public Compactable, public LayeredKv {
  public:
-  CachedRocksKv(std::unique_ptr<Kv> rocks, Rewritable& files)
+  CachedRocksKv(std::unique_ptr<Kv> rocks, RocksKv& files)
       : KvWrapper(with_caches(std::move(rocks))), files_(files) {}
   runtime::Task<Result<std::vector<KvFile>>> stale_files() override { return files_.stale_files(); }
   runtime::Task<Result<void>> rewrite(std::string file) override { return files_.rewrite(std::move(file)); }
+  void compact_removals(u64 share) override { files_.compact_removals(share); }
   std::unique_ptr<Kv> add_uncached(runtime::Env& env) override { return store::add_uncached(below(), env); }
 
  private:
-  Rewritable& files_;
+  RocksKv& files_;
 };
 
 Result<std::unique_ptr<Kv>> open_database(runtime::Env& env, const std::string& directory,
@@ -514,8 +529,8 @@ Result<std::unique_ptr<Kv>> open_database(runtime::Env& env, const std::string& 
   std::shared_ptr<rocksdb::DB> db(raw, [files](rocksdb::DB* open) { delete open; });
   auto rocks =
       std::make_unique<RocksKv>(env, directory, std::move(db), wanted.write_buffer_bytes, std::move(cipher));
-  Rewritable& rewritable = *rocks;
-  return std::unique_ptr<Kv>(std::make_unique<CachedRocksKv>(std::move(rocks), rewritable));
+  RocksKv& files_of_rocks = *rocks;
+  return std::unique_ptr<Kv>(std::make_unique<CachedRocksKv>(std::move(rocks), files_of_rocks));
 }
 }  // namespace
 

@@ -365,7 +365,7 @@ struct FakeFiles {
   MiniShards& shards;
   Hlc now{};
   explicit FakeFiles(MiniShards& s) : shards(s) {
-    // Marks every shard as having inline content, so that its leader asks for it: meta::has_inline_content().
+    // Marks every shard as having inline content, so that its leader asks for it: meta::has_listed_files().
     for (u16 i = 0; i < shards.count(); ++i) shards.shard(ShardId{i}).put("\x0c", "");
     shards.handle(meta::ListInline::kKind, [this](MiniShard& shard, const Buffer& body) -> Result<Buffer> {
       const u32 most = wire::decode<meta::ListInline>(body)->inodes_max;

@@ -8,6 +8,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/detail/records.h"
 #include "meta/detail/region_queue.h"
+#include "meta/level.h"
 #include "meta/redundancy.h"
 
 namespace claudefs::meta {
@@ -81,6 +82,23 @@ Result<void> check_extent(const Extent& extent) {
   return {};
 }
 
+Result<std::vector<std::pair<u64, u64>>> ranges_covered_by(const std::vector<Extent>& extents) {
+  std::vector<std::pair<u64, u64>> out;
+  for (const Extent& extent : extents) {
+    TRY(check_extent(extent));
+    if (!out.empty() && extent.offset < out.back().second)
+      return fail(Errc::invalid_argument, "the extents of a region overlap");
+    if (out.empty() || out.back().second != extent.offset) out.emplace_back(extent.offset, extent.offset);
+    out.back().second += extent.length;
+  }
+  return out;
+}
+
+std::string first_inline_row(const ReadContext& context, const Inode& file) {
+  if (level_of(context) < kInlineRegionLevel) return inline_key(file.id);
+  return inline_region_key({file.volume, {}, file.id, file.extent_generation, 0});
+}
+
 void add_reference(std::map<codec::ChunkHash, ChunkDeltas::Delta>& deltas, const ChunkRef& chunk,
                    i64 references) {
   const auto [at, fresh] = deltas.try_emplace(chunk.hash);
@@ -128,6 +146,7 @@ void ContentEdit::put(const Extent& extent) {
     add_reference(deltas_, *chunk, 1);
     if (is_part_of_chunk(extent, *chunk)) parts_put_.insert_or_assign(extent.offset, extent);
   } else {
+    inline_regions_[extent.offset / kRegionBytes].added += extent.length;
     ++inline_extents_;
     inline_bytes_ += static_cast<i64>(extent.length);
   }
@@ -141,6 +160,7 @@ void ContentEdit::drop(const Extent& extent) {
     if (is_part_of_chunk(extent, *chunk) && parts_put_.erase(extent.offset) == 0)
       parts_dropped_.push_back(extent);
   } else {
+    inline_regions_[extent.offset / kRegionBytes].removed += extent.length;
     --inline_extents_;
     inline_bytes_ -= static_cast<i64>(extent.length);
   }
@@ -204,6 +224,11 @@ void ContentEdit::finish(bool touched) {
   want_chunks(context_, inode_.volume, deltas_);
   queue_partial_chunks();
   change_usage(context_, {.inline_bytes = inline_bytes_});
+  if (level_of(context_) < kInlineRegionLevel) return list_file(touched);
+  for (const auto& [number, change] : inline_regions_) note_inline_change(context_, inode_, number, change);
+}
+
+void ContentEdit::list_file(bool touched) {
   const std::string key = inline_key(inode_.id);
   const std::optional<InlineRecord> before = context_.load<InlineRecord>(key);
   InlineRecord record = before && !discarded_ ? *before : InlineRecord{};

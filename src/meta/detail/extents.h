@@ -5,6 +5,7 @@
 #include <map>
 #include <vector>
 
+#include "meta/detail/region_queue.h"
 #include "meta/operations.h"
 #include "meta/shard_machine.h"
 
@@ -34,14 +35,15 @@ class ContentEdit {
   }
   // Leaves all extents to the purge and begins a new generation.
   void discard_all();
-  // Emits the reference deltas, updates the usage and the inline record, and queues the regions in which
-  // chunks may be mostly dead now. `touched` renews the time of the last write.
+  // Emits the reference deltas, updates the usage, and queues the regions that have new inline data or in
+  // which chunks may be mostly dead now. `touched` renews the time of a listed file's last write.
   void finish(bool touched);
 
  private:
   void put(const Extent& extent);
   void drop(const Extent& extent);
   void queue_partial_chunks();
+  void list_file(bool touched);
 
   ApplyContext& context_;
   Inode& inode_;
@@ -50,11 +52,15 @@ class ContentEdit {
   // earlier edits that it has dropped.
   std::map<u64, Extent> parts_put_;
   std::vector<Extent> parts_dropped_;
+  std::map<u64, InlineChange> inline_regions_;
   i64 inline_extents_ = 0;
   i64 inline_bytes_ = 0;
   u64 added_until_ = 0;  // the inode's size does not count these extents yet
   bool discarded_ = false;
 };
+
+// The row that queues the inline data of a small file. The rows of a large one go when their turn comes.
+std::string first_inline_row(const ReadContext& context, const Inode& file);
 
 // Sends the deltas that are not 0 to the chunks' shards, in one message each. `volume` has the content.
 void emit_deltas(ApplyContext& context, const std::map<codec::ChunkHash, ChunkDeltas::Delta>& deltas,
@@ -64,5 +70,7 @@ void add_reference(std::map<codec::ChunkHash, ChunkDeltas::Delta>& deltas, const
 
 // Errors: invalid_argument, file_too_big.
 Result<void> check_extent(const Extent& extent);
+// The ranges that ascending extents cover, with adjacent ones merged. Errors: invalid_argument, file_too_big.
+Result<std::vector<std::pair<u64, u64>>> ranges_covered_by(const std::vector<Extent>& extents);
 
 }  // namespace claudefs::meta

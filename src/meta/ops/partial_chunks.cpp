@@ -15,19 +15,6 @@
 namespace claudefs::meta {
 namespace {
 
-// The ranges that ascending extents cover, with adjacent ones merged. Errors: invalid_argument, file_too_big.
-Result<std::vector<std::pair<u64, u64>>> ranges_covered_by(const std::vector<Extent>& extents) {
-  std::vector<std::pair<u64, u64>> out;
-  for (const Extent& extent : extents) {
-    TRY(check_extent(extent));
-    if (!out.empty() && extent.offset < out.back().second)
-      return fail(Errc::invalid_argument, "the extents of a region overlap");
-    if (out.empty() || out.back().second != extent.offset) out.emplace_back(extent.offset, extent.offset);
-    out.back().second += extent.length;
-  }
-  return out;
-}
-
 // False if the file has changed there. Its attributes stay as they are.
 Result<bool> replace_extents(ApplyContext& context, const RepackRegions::Item& item) {
   TRY_ASSIGN(const auto ranges, ranges_covered_by(item.work.extents));

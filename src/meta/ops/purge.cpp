@@ -55,7 +55,8 @@ void forget_inode(ApplyContext& context, const Inode& inode) {
   remove_inode(context, inode);
   std::vector<std::string> gone{orphan_key(id)};
   // To remove a row that is not there costs the store as much as any other write.
-  if (inode.allocated_bytes != 0 || context.get(inline_key(id))) gone.push_back(inline_key(id));
+  if (std::string row = first_inline_row(context, inode); inode.allocated_bytes != 0 || context.get(row))
+    gone.push_back(std::move(row));
   if (context.get(file_locks_key(id))) gone.push_back(file_locks_key(id));
   if (inode.type == FileType::directory) gone.push_back(fragments_key(id));
   const std::string xattrs = xattrs_key(id);

@@ -2,7 +2,6 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
 #include "meta/hlc.h"
-#include "meta/inline_content.h"
 #include "meta/ops/ops.h"
 
 namespace claudefs::meta {
@@ -15,20 +14,6 @@ constexpr u64 kOrphanGoesWithin = 120'000;  // milliseconds; else somebody keeps
 Result<ShardUsageReply> read_usage(const ReadContext& context, const ShardUsage&) {
   return context.load<ShardUsageReply>(usage_key()).value_or(ShardUsageReply{});
 }
-
-}  // namespace
-
-bool has_inline_content(const ReadContext& context) {
-  bool any = false;
-  const std::string table = key_of_table(Table::inline_data);
-  context.scan(table, table, [&](std::string_view, std::string_view) {
-    any = true;
-    return false;
-  });
-  return any;
-}
-
-namespace {
 
 // Leaves out files that are about to be purged: to move their content would only delay that.
 Result<ListInlineReply> read_inline(const ReadContext& context, const ListInline& op) {

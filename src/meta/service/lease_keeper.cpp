@@ -223,6 +223,7 @@ void LeaseKeeper::grant(LedShard& led, SessionId session, const std::vector<Inod
   if (led.over || out == nullptr || !led.attached.contains(session) || led.unreclaimed.contains(session) ||
       led.fencing.contains(session))
     return;
+  if (led.growth.is_full(env_.now()) && !CFS_MUTANT(meta_full_device_grants_write_leases)) writable = 0;
   out->term = led.term;
   out->sequence = ++led.sequence;
   for (std::size_t i = 0; i < inodes.size(); ++i) {
@@ -251,6 +252,11 @@ void LeaseKeeper::start_recall(const LedPtr& led, InodeId inode, SessionId holde
   if (led->table.is_recalled(inode, holder)) return;  // if that one is weaker, admit() starts this one later
   led->table.begin_recall(inode, holder);
   scope_.spawn(recall(led, inode, holder, keep_read, by_servers));
+}
+
+void LeaseKeeper::end_buffering(const LedPtr& led, SessionId session, const std::vector<InodeId>& inodes) {
+  for (const InodeId inode : inodes)
+    if (led->table.holds_more(inode, session, LeaseMode::read)) start_recall(led, inode, session, true, true);
 }
 
 runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId holder, bool keep_read,

@@ -8,6 +8,7 @@
 
 #include "meta/claims.h"
 #include "meta/lease_operations.h"
+#include "meta/service/growth_limit.h"
 #include "meta/service/lease_table.h"
 #include "meta/service/lock_waits.h"
 #include "meta/service/sharing_policy.h"
@@ -60,6 +61,7 @@ struct LedShard {
   std::map<InodeId, runtime::Instant> contended;  // directories that get no read leases until then
   std::map<LeaseSweep::Key, LeaseSweep> sweeps;
   SharingPolicy sharing;
+  GrowthLimit growth;          // while it is full, nobody gets a lease to buffer changes under
   std::set<InodeId> watched;   // shared directories that have a watch_shared()
   runtime::Condition drained;  // hundreds may wait for it, so it is not `changed`
 };
@@ -124,9 +126,11 @@ class LeaseKeeper {
   std::vector<SessionId> recalled_sessions() const;
   bool may_show(const LedShard& led, SessionId session, InodeId inode) const;
   void lock_released(LedShard& led, InodeId inode);  // wakes who waits for a lock on it
+  // Recalls the session's write and range leases on these, so that its next changes go to the shard at once.
+  void end_buffering(const LedPtr& led, SessionId session, const std::vector<InodeId>& inodes);
+  LedPtr led(ShardId shard) const;  // nullptr if this node does not lead it
 
  private:
-  LedPtr led(ShardId shard) const;
   void note_contention(LedShard& led, InodeId inode);
   bool is_contended(const LedShard& led, InodeId inode) const;
   runtime::Task<Result<net::Reply>> keep_alive(net::Request request);

@@ -73,7 +73,8 @@ runtime::Task<Result<Buffer>> LeaseKeeper::acquire_ranges(cluster::ShardRequest 
   ShardMachine& machine = *service_.machine(request.shard);
   co_await check_volume(machine.reader(), session, std::vector(1, op.inode));
   AcquireRanges::Reply reply;
-  if (level_of(machine.reader()) < kRangeLeaseLevel) co_return wire::encode(reply);
+  if (level_of(machine.reader()) < kRangeLeaseLevel || led->growth.is_full(env_.now()))
+    co_return wire::encode(reply);
   const Guard guard(led, kRangeRequests, {op.inode});
   reply.shared = std::ranges::any_of(led->table.in_the_way(op.inode, session, false),
                                      [session](SessionId holder) { return holder != session; });

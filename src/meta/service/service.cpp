@@ -204,6 +204,7 @@ runtime::Task<cluster::ShardReply> Service::execute(cluster::ShardRequest reques
                            parts_.table.find_query(request.kind) != nullptr;
   if (stale_query) co_return reply_of(shards_.at(request.shard)->machine->query(request.kind, request.body));
   if (!leads(request.shard)) co_return not_leader(request.shard);
+  if (request.kind == LimitGrowth::kKind) co_return reply_of(limit_growth(request));
   if (request.id.sequence == 0) co_return co_await retry_while_busy(std::move(request));
   ShardMachine& machine = *shards_.at(request.shard)->machine;
   std::optional<Outcome> before;
@@ -238,6 +239,8 @@ runtime::Task<cluster::ShardReply> Service::retry_while_busy(cluster::ShardReque
         is_command ? check_known(parts_.table, request.kind, request.body) : Result<void>();
     co_return reply_of(fail(known ? decoded.error() : known.error()));
   }
+  if (const runtime::Duration delay = growth_delay(request); delay > 0ns)
+    co_await parts_.env.executor().sleep(delay);
   const runtime::Instant give_up = parts_.env.now() + kBusyPatience;
   runtime::Backoff backoff(kFirstPause, 50ms);
   const ShardId shard = request.shard;
@@ -401,6 +404,8 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
 
 // Runs the request's procedure or, if it has none, proposes the command.
 runtime::Task<Result<Buffer>> Service::run(const cluster::ShardRequest& request, const DecodedPtr& decoded) {
+  if (std::optional<Error> why = space_refusal(request))
+    return refuse(request.shard, request.id, std::move(*why));
   if (decoded != nullptr && decoded->has_procedure() && namespace_ != nullptr)
     return decoded->run_procedure(*namespace_, request.shard, request.id, request.body);
   if (const auto procedure = procedures_.find(request.kind); procedure != procedures_.end())
@@ -437,6 +442,8 @@ runtime::Task<Result<Buffer>> Service::run_under_leases(cluster::ShardRequest re
   if (in_flight != in_flight_.end()) in_flight->second->admitted = guard.led()->term;
   Result<Buffer> result = co_await run(request, decoded).result();
   if (!result) co_return result;
+  if (guard.led()->growth.is_full(parts_.env.now()) && growth_of(request.kind, request.body) != 0)
+    leases_.end_buffering(guard.led(), session, claims.changes);
   const LeaseKeeper::SharedChanges shared = leases_.note_changes(*guard.led(), session, claims);
   if (change_listener_) {
     change_listener_(request.shard, claims.changes, true);

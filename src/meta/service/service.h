@@ -89,6 +89,11 @@ class Service final : public ShardService, public CacheCounterTable {
   runtime::Task<Result<Buffer>> run_under_leases(cluster::ShardRequest request, DecodedPtr decoded,
                                                  Claims claims, cluster::LeaseGrants* grants);
   runtime::Task<Result<Buffer>> run(const cluster::ShardRequest& request, const DecodedPtr& decoded);
+  // In service_space.cpp: what a shard does whose replicas are short of space.
+  Result<Buffer> limit_growth(const cluster::ShardRequest& request);
+  runtime::Duration growth_delay(const cluster::ShardRequest& request);
+  std::optional<Error> space_refusal(const cluster::ShardRequest& request) const;
+  runtime::Task<Result<Buffer>> refuse(ShardId shard, cluster::RequestId id, Error why);
   cluster::ShardReply not_leader(ShardId shard) const;
   Hlc feed_clock(ShardId shard);  // 0 without a change feed
   runtime::Task<void> supervise(HostedShard* shard);

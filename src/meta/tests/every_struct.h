@@ -16,6 +16,7 @@
 #include "meta/detail/change_log.h"
 #include "meta/detail/lock_table.h"
 #include "meta/detail/records.h"
+#include "meta/detail/region_queue.h"
 #include "meta/detail/suspension.h"
 #include "meta/detail/unknown.h"
 #include "meta/exports.h"
@@ -26,6 +27,7 @@
 #include "meta/history/rows.h"
 #include "meta/lease_operations.h"
 #include "meta/level.h"
+#include "meta/metadata_space.h"
 #include "meta/mounted_volume.h"
 #include "meta/move_directory.h"
 #include "meta/nfs_locks.h"
@@ -67,7 +69,7 @@
   X(QosRules) X(Tenant) X(MountedVolume) \
   X(CachePolicy) X(CachedFile) X(CacheUsage) \
   X(Inode) X(Dentry) X(Extent) X(Volume) X(Redundancy) X(TierPolicy) X(cluster::NodeMap) X(AppliedRecord) X(HlcRecord) X(NumberRecord) X(SessionRecord) \
-  X(FileLocksRecord) X(LockTable) X(DomainKeyRecord) X(InlineRecord) X(OrphanRecord) X(TrashRecord) X(QuotaRecord) \
+  X(FileLocksRecord) X(LockTable) X(DomainKeyRecord) X(InlineRecord) X(InlineRegionRecord) X(OrphanRecord) X(TrashRecord) X(QuotaRecord) \
   X(QuotaLimitRecord) X(ReserveRecord) X(LimitedRecord) X(UnchargedRecord) X(ChargingRecord) \
   X(SuspensionRecord) X(ChangeLogHead) X(LastLockRecord) X(RecoveryDirectoryRecord) \
   X(RecountRecord) X(FragmentRecord) X(DecisionRecord) X(TokenRecord) X(EnrolledClient) X(Tier) X(Exports) X(CommandEntry) X(ProposedCommand) X(Outcome) X(QuotaNeeds)
@@ -105,7 +107,7 @@
   X(SetTierPolicy) X(ReadTierPolicies) X(TellTierPolicy) X(SetRedundancy) X(ReadRedundancy) X(TellRedundancy) X(WantChunks) X(ListQuota) X(RecountQuota) X(SetQuota) \
   X(QuotaState) X(ListLimits) X(ReserveQuota) X(TakeAllowance) X(ListTrash) X(EmptyTrash) X(ExpireTrash) X(FindEvictableTrash) X(EvictTrash) X(RestoreFile) \
   X(SuspendSession) X(ResumeSession) X(RequireName) X(RequireFile) X(MakeRecoveryDirectory) \
-  X(CountDeletedBytes) X(RepackRegions) X(LogChanges) X(DetachSession) X(RoutedKeepAlive) \
+  X(CountDeletedBytes) X(RepackRegions) X(ConsolidateRegions) X(QueueListedFiles) X(LimitGrowth) X(LogChanges) X(DetachSession) X(RoutedKeepAlive) \
   X(AuditInodes) X(AuditDentries) X(AuditExtents) X(AuditPending) X(RepairInode) X(RepairDentry) \
   X(ContentLookup) X(NodeUsage)
 // clang-format on

@@ -1,6 +1,5 @@
 #include "data/detail/reduction/repack_plan.h"
 
-#include "data/detail/reduction/inline_plan.h"
 #include "meta/partial_chunks.h"
 
 namespace claudefs::data {

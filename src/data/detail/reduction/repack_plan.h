@@ -1,4 +1,4 @@
-// How the live parts of mostly dead chunks are packed into new ones. Pure.
+// How inline data and the live parts of mostly dead chunks are packed into new ones. Pure.
 #pragma once
 
 #include <vector>
@@ -6,6 +6,8 @@
 #include "meta/types.h"
 
 namespace claudefs::data {
+
+inline constexpr u64 kJoinedMax = 256_KiB;
 
 // Divides ascending extents into the contents of new chunks. Each has at most kJoinedMax bytes, unless it is
 // a single extent, and lies within meta::kChunkSpan of the file.
