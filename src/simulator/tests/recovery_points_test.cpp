@@ -109,6 +109,7 @@ TEST_F(RecoveryPoints, cost_what_has_changed_and_nothing_when_idle) {
   for (int i = 0; i < 200; ++i) write(a, std::to_string(i), noise(std::to_string(i), 4000));
   write(a, "large", noise("large", 2_MiB), 7_MiB);
   for (u64 window = 10; window < 110; ++window) write(a, "large", "x", window * 4_MiB);
+  sites.world().run_for(10s);  // a consolidation between two points makes them compare its windows
   pair();
   const std::string first = await_point();
   EXPECT_LT(status(b).received_bytes, 200 * 4000 + 2_MiB + 150_KiB);  // no content came twice

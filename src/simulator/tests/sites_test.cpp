@@ -197,7 +197,7 @@ TEST_F(TwoSites, stage_changes_that_exceed_one_command) {
   ASSERT_TRUE(b.run(
       b.admin->router.call(ShardId{0}, meta::CreateSnapshot{.volume = meta::kDefaultVolume, .name = "s"})));
   const u64 generation = inode(b, "pages").extent_generation;
-  scatter(3000);
+  scatter(2000);  // also when they are consolidated, the extents are short enough to arrive inline
   ASSERT_TRUE(a.run(a.files().set_attributes(inode(a, "pages").id, {.size = 5'004'000})));
   converge();
   EXPECT_GT(inode(b, "pages").extent_generation, generation);
