@@ -32,6 +32,7 @@ struct SnapshotRestored {
   u64 restored = 0, removed = 0, unchanged = 0;
   u64 failed = 0;
   std::vector<std::string> failures;  // the first of them: path and cause
+  u64 made_directories = 0;
 };
 
 // Works on the volume of `files`, and must outlive its calls.
@@ -53,6 +54,9 @@ struct SnapshotAdmin {
   Task<std::vector<SnapshotChange>> diff(std::string from, std::string to, std::string path = {}) const;
   // Makes `path` as it was. What others change meanwhile is left alone, and counts as a failure.
   Task<SnapshotRestored> restore(std::string snapshot, std::string path) const;
+  // Changes nothing. Fails if a limit or a protected file would keep restore() of the whole snapshot from
+  // being complete.
+  Task<void> check_restore(std::string snapshot) const;
 
   runtime::Env& env;
   cluster::Router& router;

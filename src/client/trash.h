@@ -5,9 +5,11 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "client/directory_paths.h"
 #include "client/file_system.h"
 
 namespace claudefs::client {
@@ -20,6 +22,7 @@ struct Trashed {
   bool path_known = true;
   Inode attributes;                 // of a file: as they are now; of a directory: as they were
   std::vector<meta::Xattr> xattrs;  // of a directory
+  InodeId parent{};                 // the directory that it was in
   bool is_directory() const { return attributes.type == FileType::directory; }
 };
 
@@ -31,9 +34,10 @@ struct Restored {
 
 class Trash {
  public:
-  // `files` must be started, and outlives this. `caller` sees and restores only what he owns, root
+  // `files` must be started; it and `router` outlive this. Callers see and restore only what they own, root
   // everything.
-  Trash(FileSystem& files, Caller caller) : files_(files), caller_(std::move(caller)) {}
+  Trash(FileSystem& files, cluster::Router& router, Caller caller)
+      : files_(files), router_(router), caller_(std::move(caller)) {}
 
   // Reads the trash. Call this first, and again after a change. Errors: the router's.
   runtime::Task<Result<void>> load();
@@ -42,8 +46,9 @@ class Trash {
 
   // Restores the entries at `path`, or the one with the id `inode` (0: the newest). With `all_below`, also
   // the newest entry of each path below. They go back to where they were or, if `to` is given, to `to` in
-  // place of `path`. Directories above them that are in the trash are restored too. Errors: not_found
-  // (nothing to restore).
+  // place of `path`. Directories above them that are in the trash are restored too. A file does not return
+  // to a directory that admits more users than the one that it was in. Errors: not_found (nothing to
+  // restore).
   runtime::Task<Result<Restored>> restore(std::string path, InodeId inode, bool all_below, std::string to);
 
   // Deletes for good what was removed before `before`, as far as the caller may.
@@ -59,26 +64,28 @@ class Trash {
   runtime::Task<Result<void>> read_rows();
   runtime::Task<Place> place_of(InodeId directory, meta::Hlc at, u32 depth = 0);
   runtime::Task<Place> place_of_living(InodeId directory);
-  runtime::Task<Result<void>> read_names(InodeId directory);
   // The inode at a path now; type none if there is nothing. Remembers the directories that it finds.
   runtime::Task<Result<Inode>> find(std::string path);
   // The directory at a path. If it is missing, makes it like the one at the source path.
   runtime::Task<Result<InodeId>> directory_for(std::string path);
   runtime::Task<Result<InodeId>> make_directory(std::string path, Trashed like);
   runtime::Task<std::optional<Trashed>> pattern_of(std::string path);
-  runtime::Task<Result<void>> give_attributes(InodeId directory, const Trashed& like);
+  runtime::Task<Result<void>> check_privacy(Trashed entry, std::string target);
+  runtime::Task<void> finish_directories(Restored* out);
   runtime::Task<Result<void>> restore_one(const Trashed& entry, std::string target, Restored* out);
 
   FileSystem& files_;
+  cluster::Router& router_;
   Caller caller_;
   std::vector<Row> rows_;
   std::map<std::pair<InodeId, meta::Hlc>, const Row*> removed_directories_;
+  std::optional<DirectoryPaths> paths_;
   std::map<InodeId, Place> living_;       // directories
-  std::map<InodeId, std::string> names_;  // names of existing directories in their parents
   std::map<std::string, InodeId> found_;  // directories by path
   std::vector<Trashed> entries_;
-  std::string from_, to_;            // restore() brings back `from_` as `to_`; equal: to where it was
-  std::map<InodeId, Trashed> made_;  // directories that still lack their attributes
+  std::map<std::string, Trashed> replaced_;  // removed directories that exist again, by path
+  std::string from_, to_;                    // restore() brings back `from_` as `to_`; equal: to where it was
+  std::map<std::string, Trashed> made_;      // directories that still lack their attributes, by path
 };
 
 }  // namespace claudefs::client

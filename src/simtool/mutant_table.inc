@@ -269,6 +269,7 @@
 {"meta_quota_misses_the_moved", "meta: what moves while a directory is counted for its first quota can be left out"},
 {"meta_quota_moves_freely", "meta: files are moved out of a directory with a quota"},
 {"meta_quota_not_asked", "meta: a shard uses more than its part of a limit"},
+{"meta_quota_outlives_directory", "meta: a removed directory keeps its limits"},
 {"meta_quota_queue_grows", "meta: retries queue up at a quota"},
 {"meta_quota_reserve_stays", "meta: what a commit takes of a reservation stays reserved"},
 {"meta_reader_writes", "meta: a client that may only read changes files"},

@@ -278,6 +278,7 @@ constexpr UnitTest kUnitTests[] = {
      "QuotaDirectories.an_old_plan_that_is_believed_is_noticed"},
     {"released_lease_comes_back", "test_client",
      "LeasesTest.an_answer_on_its_way_brings_no_lease_back_that_was_released", true},
+    {"meta_quota_outlives_directory", "test_meta", "RemovedQuotas.*", true},
     {"meta_quota_moves_freely", "test_meta", "QuotaDirectories.its_mutant_is_noticed"},
     {"client_shows_ended_session", "test_client",
      "LeasesTest.a_late_request_of_an_old_session_waits_for_no_lease", true},

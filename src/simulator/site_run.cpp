@@ -4,6 +4,7 @@
 #include "client/snapshots.h"
 #include "meta/quota.h"
 #include "meta/retention.h"
+#include "meta/xattr_limit.h"
 #include "simulator/lost_cluster.h"
 #include "simulator/site_users.h"
 #include "site/conflict.h"
@@ -161,9 +162,10 @@ class SiteRun {
     TRY(hold_at_second_site(true));
     TRY(first.run(write_file(&first.files(), "retained", 0, "new")));
     TRY_ASSIGN(const client::Inode huge, first.run(first.files().resolve("huge")));
-    for (int i = 0; i < 33; ++i)
-      TRY(first.run(first.files().set_xattr(huge.id, fmt::format("user.{}", i), Buffer::zeros(64_KiB),
-                                            meta::XattrMode::set)));
+    for (int i = 0; i < 33; ++i) {  // as a release without the limit could store
+      const meta::RestoreXattr set{{huge.id, fmt::format("user.{}", i), Buffer::zeros(64_KiB)}};
+      TRY(first.run(first.admin->router.call(huge.id.shard(), set)));
+    }
     TRY(first.run(write_file(&first.files(), "refused", 0, "")));
     TRY_ASSIGN(const client::Inode file, first.run(first.files().resolve("refused")));
     TRY(first.run(first.files().set_attributes(file.id, {.uid = kRefusedUser})));

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import site_programs
 from gateway import Gateway
-from lib import check, kill_group, must, note, wait_for
-from site_tools import await_recovery_point, distant_sites, pair_status
+from lib import IS_ROOT, check, kill_group, must, noise, note, wait_for
+from site_tools import await_recovery_point, distant_sites, pair_status, wait_for_sync
 from snapshot_tools import admin, refused, snapshot
 from wl_apps import Postgres
 
-SCENARIO = {"area": "sites", "limit": 3600, "gate": ["few_cuts"]}
+SCENARIO = {"area": "sites", "limit": 3600, "gate": ["few_cuts", "at_limits"]}
 
 
 def start_postgres(pg):
@@ -139,7 +139,72 @@ def cuts(work, moments, with_postgres):
     return f"{moments} moments, up to {before}"
 
 
+def at_limits(work):
+    """A promotion is complete if its result fits, even if old and new files do not both. Else it changes nothing."""
+    os.mkdir(work)
+    with distant_sites(work, nodes=1) as (a, b, wan):
+        admin(b, "quota", "set", "--bytes", "10MiB")
+        admin(b, "site", "set", "--recovery-interval", "2s")
+        old = {"db": noise("db", 6 << 20), "log": b"old"}
+        for name, content in old.items():
+            Path(a.mount, name).write_bytes(content)
+        wait_for_sync(a, b)
+        await_recovery_point(b)
+        admin(b, "site", "set", "--recovery-interval", "1h")
+        wait_for(lambda: pair_status(b)["recovery_point"]["interval_seconds"] == 3600, 60, "the new interval")
+        for name in old:
+            with open(Path(a.mount, name), "r+b") as file:
+                file.write(b"new")
+        wait_for_sync(a, b)
+
+        def check_refusal(reason):
+            refused(b, reason, "site", "promote", "--from-recovery-point")
+            check(pair_status(b)["state"] != "paused", "a refused promotion has paused the pair")
+            check(Path(b.mount, "log").read_bytes() == b"new", "a refused promotion has changed a file")
+
+        admin(b, "quota", "set", "--bytes", "5MiB")
+        check_refusal("quota")
+        admin(b, "quota", "set", "--bytes", "10MiB")
+        if IS_ROOT:
+            must(["chattr", "+i", Path(b.mount, "db")])
+            check_refusal("immutable")
+            must(["chattr", "-i", Path(b.mount, "db")])
+        wan.cut()
+        admin(b, "site", "promote", "--from-recovery-point")
+        check({name: Path(b.mount, name).read_bytes() for name in old} == old, "the files are not those of the point")
+        b.fsck()
+        a.destroy()
+        b.destroy()
+
+
+def at_snapshot_limit(work):
+    os.mkdir(work)
+    with distant_sites(work, nodes=1) as (a, b, wan):
+        admin(a, "volume", "create", "lab")
+        admin(b, "tenant", "create", "physics")
+        admin(b, "volume", "create", "lab", "tenant=physics")
+        token = admin(b, "site", "token", "--volume", "lab").out
+        admin(a, "site", "pair", "--with", b.address(1), "--token", token, "--volume", "lab")
+        admin(b, "site", "set", "--volume", "lab", "--recovery-interval", "2s")
+        kept = Path(b.mount_again("lab", volume="lab"), "kept")
+        kept.write_bytes(noise("kept", 1 << 20))
+        snapshot(b, "create", "lab@keeps")
+        kept.write_bytes(b"")
+        must(["sync", kept])
+        admin(b, "tenant", "set", "physics", "--snapshot-bytes", "1KiB")
+        await_recovery_point(b, "--volume", "lab")
+        wait_for(lambda: json.loads(admin(b, "tenant", "list", "--json").out)[0]["snapshot_bytes"], 300, "the measurement", 2)
+        refused(b, "--snapshot-bytes", "site", "promote", "--volume", "lab", "--from-recovery-point")
+        check(pair_status(b, "lab")["state"] != "paused", "a refused promotion has paused the pair")
+        b.umount(str(kept.parent))
+        a.destroy()
+        b.destroy()
+
+
 def run(context):
+    for step in (at_limits, at_snapshot_limit):
+        if not context.only or step.__name__ in context.only:
+            context.steps.run(step.__name__, step, f"{context.work}/{step.__name__[:4]}", limit=600)
     for name, moments, with_postgres in (("few_cuts", 2, False), ("many_cuts", 30, True)):
         if not context.only or name in context.only:
             context.steps.run(name, cuts, f"{context.work}/{name[:4]}", moments, with_postgres, limit=3000)

@@ -12,7 +12,7 @@
 #include "app/cli.h"
 #include "app/process/process.h"
 #include "manage/local/mount_socket.h"
-#include "manage/local/mount_table.h"
+#include "manage/local/mounted_path.h"
 #include "trace/format.h"
 
 namespace claudefs::app {
@@ -35,9 +35,8 @@ Result<std::set<std::string>> mounts_to_trace(const TraceFlags& flags) {
   }
   std::set<std::string> mounts;
   for (const std::string& path : paths) {
-    std::error_code error;
-    if (const auto found = path_in_mount(std::filesystem::weakly_canonical(path, error)))
-      mounts.insert(found->mount_point);
+    if (const std::optional<std::string> found = find_mount_point(path).value_or(std::nullopt))
+      mounts.insert(*found);
     else if (!flags.mounts.empty())
       return fail(Errc::invalid_argument, fmt::format("--mount {}: that is not in a ClaudeFS mount", path));
   }

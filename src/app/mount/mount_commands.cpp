@@ -95,16 +95,22 @@ runtime::Task<Result<MountAnswer>> answer(Mount& mount, AskedMount asked) {
   }
   const auto& speaks_for = mount.options.session.speaks_for;
   if (speaks_for && !speaks_for(asked.caller.uid)) asked.caller = {meta::kNobody, meta::kNobody, {}};
-  if (asked.question.search)
+  if (asked.question.locate)
+    out.location = co_await answer_location(
+        files, mount.options.failover ? std::nullopt : std::optional(mount.options.spec.id), asked.caller,
+        std::move(*asked.question.locate));
+  else if (asked.question.search)
     out.search = co_await search_for_user(mount, std::move(asked));
   else if (asked.question.quota.asked)
     out.quota = co_await answer_quota(files, asked.caller, std::move(asked.question.quota));
   else if (!asked.question.flash.paths.empty())
     out.flash = co_await answer_flash(env, files, asked.caller, std::move(asked.question.flash));
   else if (asked.question.empty_trash)
-    out.trash = co_await empty_trash(env, files, asked.caller, *asked.question.empty_trash);
+    out.trash =
+        co_await empty_trash(env, files, mount.client->router(), asked.caller, *asked.question.empty_trash);
   else
-    out.trash = co_await answer_trash(files, asked.caller, std::move(asked.question.trash));
+    out.trash =
+        co_await answer_trash(files, mount.client->router(), asked.caller, std::move(asked.question.trash));
   co_return out;
 }
 

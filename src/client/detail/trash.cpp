@@ -1,10 +1,13 @@
 #include "client/trash.h"
 
 #include <algorithm>
+#include <ranges>
 #include <set>
 
 #include <fmt/format.h>
 
+#include "client/detail/restore/attributes.h"
+#include "meta/acl.h"
 #include "meta/hlc.h"
 
 namespace claudefs::client {
@@ -30,6 +33,12 @@ bool is_below(const std::string& path, const std::string& directory) {
   return path.size() > directory.size() && path.starts_with(directory) && path[directory.size()] == '/';
 }
 
+AllAttributes attributes_of(const Inode& inode, const std::vector<meta::Xattr>& xattrs) {
+  AllAttributes all{inode, {}};
+  for (const meta::Xattr& xattr : xattrs) all.xattrs[xattr.name] = xattr.value.text();
+  return all;
+}
+
 }  // namespace
 
 Task<Result<void>> Trash::read_rows() {
@@ -47,36 +56,11 @@ Task<Result<void>> Trash::read_rows() {
   co_return Result<void>();
 }
 
-// Remembers the names of the subdirectories of `directory`, which is not in the trash.
-Task<Result<void>> Trash::read_names(InodeId directory) {
-  const HandleId handle = co_await files_.open_directory(directory, {});
-  Result<void> outcome;
-  for (u64 cookie = 0;;) {
-    const Result<DirectoryPage> page = co_await files_.read_directory(handle, cookie, false).result();
-    if (!page) outcome = fail(page.error());
-    if (!page || page->entries.empty()) break;
-    for (const DirectoryEntry& entry : page->entries)
-      if (entry.type == FileType::directory) names_[entry.inode] = entry.name;
-    cookie = page->entries.back().cookie;
-  }
-  files_.release_directory(handle);
-  co_return outcome;
-}
-
 Task<Trash::Place> Trash::place_of_living(InodeId directory) {
-  if (directory == files_.volume().root) co_return Place{};
   if (const auto known = living_.find(directory); known != living_.end()) co_return known->second;
-  Place place{fmt::format("?{:x}", directory), false};
-  const Result<Inode> inode = co_await files_.get_exact_attributes(directory).result();
-  if (inode && inode->type == FileType::directory) {
-    if (!names_.contains(directory)) (void)co_await read_names(inode->parent).result();
-    if (names_.contains(directory)) {
-      place = co_await place_of_living(inode->parent);
-      place.path = joined(place.path, names_.at(directory));
-    }
-  }
-  living_[directory] = place;
-  co_return place;
+  const Result<std::string> path = co_await paths_->path_of(directory).result();
+  living_[directory] = path ? Place{normal(*path)} : Place{fmt::format("?{:x}", directory), false};
+  co_return living_[directory];
 }
 
 // Where the directory was at the time `at`. If it was removed itself, that was later than `at`, but clocks
@@ -94,14 +78,15 @@ Task<Result<void>> Trash::load() {
   rows_.clear();
   removed_directories_.clear();
   living_.clear();
-  names_.clear();
+  paths_.emplace(files_);
+  replaced_.clear();
   found_.clear();
   entries_.clear();
   co_await read_rows();
   for (const Row& row : rows_) {
     Place place = co_await place_of(row.parent, row.removed);
-    entries_.push_back(
-        {row.inode.id, row.removed, joined(place.path, row.name), place.known, row.inode, row.xattrs});
+    entries_.push_back({row.inode.id, row.removed, joined(place.path, row.name), place.known, row.inode,
+                        row.xattrs, row.parent});
   }
   std::ranges::sort(entries_, [](const Trashed& a, const Trashed& b) {
     return a.path != b.path ? a.path < b.path : a.removed > b.removed;
@@ -112,7 +97,10 @@ Task<Result<void>> Trash::load() {
     if (entry.is_directory()) {
       if (!directories.insert(entry.path).second) continue;
       const Result<Inode> now = co_await find(entry.path).result();
-      if (now && now->type == FileType::directory) continue;
+      if (now && now->type == FileType::directory) {
+        replaced_[entry.path] = entry;
+        continue;
+      }
     }
     kept.push_back(std::move(entry));
   }
@@ -140,14 +128,29 @@ Task<std::optional<Trashed>> Trash::pattern_of(std::string path) {
   const auto first = std::ranges::lower_bound(entries_, path, {}, &Trashed::path);
   for (auto entry = first; entry != entries_.end() && entry->path == path; ++entry)
     if (entry->is_directory()) co_return *entry;
+  if (const auto old = replaced_.find(path); old != replaced_.end()) co_return old->second;
   const Result<Inode> there = co_await find(path).result();
   if (!there || there->type != FileType::directory) co_return std::nullopt;
   const Result<Inode> attributes = co_await files_.get_attributes(there->id).result();
   if (!attributes) co_return std::nullopt;
-  co_return Trashed{there->id, {}, path, true, *attributes, {}};
+  Trashed like{there->id, {}, path, true, *attributes, {}};
+  if (caller_.uid != 0 && caller_.uid != attributes->uid) {
+    // The same permissions would mean something else with another owner.
+    like.attributes = {.type = FileType::directory,
+                       .mode = 0700,
+                       .uid = caller_.uid,
+                       .gid = caller_.gid,
+                       .accessed = attributes->accessed,
+                       .modified = attributes->modified};
+    co_return like;
+  }
+  const Result<AllAttributes> all = co_await read_all_attributes(&files_, *attributes, caller_).result();
+  if (!all) co_return std::nullopt;
+  for (const auto& [name, value] : all->xattrs) like.xattrs.push_back({name, Buffer::copy_of(value)});
+  co_return like;
 }
 
-// Only the owner has rights until all files are back in it; then give_attributes() sets the final ones.
+// Only the owner has rights until all files are back in it; then finish_directories() sets the final ones.
 Task<Result<InodeId>> Trash::make_directory(std::string path, Trashed like) {
   NewNode node;
   node.parent = co_await directory_for(parent_of(path));
@@ -157,7 +160,7 @@ Task<Result<InodeId>> Trash::make_directory(std::string path, Trashed like) {
   node.caller = caller_;
   const Inode made = co_await files_.make_directory(std::move(node));
   found_[path] = made.id;
-  made_[made.id] = std::move(like);
+  made_[path] = std::move(like);
   co_return made.id;
 }
 
@@ -180,21 +183,50 @@ Task<Result<InodeId>> Trash::directory_for(std::string path) {
   co_return co_await make_directory(std::move(path), std::move(*like)).result();
 }
 
-Task<Result<void>> Trash::give_attributes(InodeId directory, const Trashed& like) {
-  AttributeChange change;
-  change.caller = caller_;
-  change.mode = like.attributes.mode;
-  if (caller_.uid == 0) change.uid = like.attributes.uid;
-  if (caller_.uid == 0) change.gid = like.attributes.gid;
-  co_await files_.set_attributes(directory, change);
-  for (const meta::Xattr& xattr : like.xattrs)
-    co_await files_.set_xattr(directory, xattr.name, xattr.value, meta::XattrMode::set, caller_);
-  AttributeChange times;
-  times.caller = caller_;
-  times.accessed = like.attributes.accessed;
-  times.modified = like.attributes.modified;
-  co_await files_.set_attributes(directory, times);
+// The directories that were removed after a file may have been all that protected it. Those that take their
+// places can be others of the same names.
+Task<Result<void>> Trash::check_privacy(Trashed entry, std::string target) {
+  std::pair<InodeId, meta::Hlc> above{entry.parent, entry.removed};
+  // With --to, the user has chosen what lies above that path.
+  for (target = parent_of(target);
+       !target.empty() && (to_ == from_ || target == to_ || is_below(target, to_));
+       target = parent_of(target)) {
+    const auto gone = removed_directories_.lower_bound(above);
+    if (gone == removed_directories_.end() || gone->first.first != above.first) break;
+    const Row& old = *gone->second;
+    above = {old.parent, old.removed};
+    AllAttributes now;
+    if (const auto made = made_.find(target); made != made_.end()) {
+      if (made->second.inode == old.inode.id && made->second.removed == old.removed) continue;
+      now = attributes_of(made->second.attributes, made->second.xattrs);
+    } else {
+      now.inode = co_await files_.get_attributes((co_await find(target)).id);
+      if ((now.inode.flags & meta::kHasAccessAcl) != 0)
+        now.xattrs[std::string(meta::kAccessAcl)] =
+            (co_await files_.get_xattr(now.inode.id, std::string(meta::kAccessAcl))).text();
+    }
+    if (!admits_no_others(now, attributes_of(old.inode, old.xattrs), caller_))
+      co_return fail(Errc::not_permitted,
+                     fmt::format("{} is open to more users than the directory that it was in; choose another "
+                                 "place with --to",
+                                 target));
+  }
   co_return Result<void>();
+}
+
+// From the inside out, so that a directory opens only when all that is in it is complete.
+Task<void> Trash::finish_directories(Restored* out) {
+  const AttributeRestorer restorer{files_, router_, caller_};
+  for (const auto& [path, like] : std::views::reverse(made_)) {
+    Result<void> limited;
+    if (like.removed != meta::Hlc{} && like.attributes.quota_directory == like.inode)
+      limited = co_await restorer.give_quota(found_.at(path), like.attributes).result();
+    const Result<void> given =
+        co_await restorer.give(found_.at(path), attributes_of(like.attributes, like.xattrs)).result();
+    for (const Result<void>& done : {limited, given})
+      if (!done) out->failures.push_back(fmt::format("{}: {}", path, done.error().text));
+  }
+  made_.clear();
 }
 
 Task<Result<void>> Trash::restore_one(const Trashed& entry, std::string target, Restored* out) {
@@ -209,6 +241,7 @@ Task<Result<void>> Trash::restore_one(const Trashed& entry, std::string target, 
     co_return Result<void>();
   }
   const InodeId parent = co_await directory_for(parent_of(target));
+  co_await check_privacy(entry, target);
   co_await files_.restore_file(entry.inode, parent, name_of(target), caller_);
   ++out->files;
   co_return Result<void>();
@@ -238,12 +271,7 @@ Task<Result<Restored>> Trash::restore(std::string path, InodeId inode, bool all_
     out.failures.push_back(fmt::format(
         "{}: {}", target, taken ? "the name is taken; choose another with --to" : done.error().text));
   }
-  for (const auto& [directory, like] : made_) {
-    const Result<void> done = co_await give_attributes(directory, like).result();
-    if (!done)
-      out.failures.push_back(fmt::format("{}: its attributes: {}", like.path, done.error().to_string()));
-  }
-  made_.clear();
+  co_await finish_directories(&out);
   co_return out;
 }
 

@@ -17,7 +17,7 @@ using meta::kRootInode;
 
 class TrashTest : public ::testing::Test {
  protected:
-  TrashTest() : fs(cluster.mount(node)), trash(*fs, Caller{}) {
+  TrashTest() : fs(cluster.mount(node)), trash(*fs, cluster.router, Caller{}) {
     EXPECT_TRUE(run(fs->start()));
     EXPECT_TRUE(run(fs->get_attributes(kRootInode)));  // leases are trusted after the first request
   }
@@ -268,7 +268,7 @@ TEST_F(TrashTest, AnOpenFileThatOthersRestoreHasANameAgain) {
   EXPECT_EQ(run(fs->get_attributes(opened.inode.id)).value().nlink, 0u);
   auto other = cluster.mount(node);
   ASSERT_TRUE(run(other->start()));
-  Trash others(*other, Caller{});
+  Trash others(*other, cluster.router, Caller{});
   ASSERT_TRUE(run(others.load()));
   ASSERT_TRUE(run(others.restore("/f", {}, false, "")));
   EXPECT_TRUE(run(fs->write(opened.handle, 0, Buffer::copy_of(std::string("two")))));

@@ -27,6 +27,15 @@ Result<void> check_bandwidth(u64 bandwidth) {
               fmt::format("a bandwidth limit is at least {} KiB a second", site::kMinBandwidth >> 10));
 }
 
+site::Task<std::string> find_newest_point(site::Admin admin, u64 link, site::Pair pair) {
+  const std::vector<meta::Snapshot> points =
+      co_await site::list_recovery_points(&admin.router, pair.volume, link);
+  if (!points.empty()) co_return points.back().name;
+  co_return fail(Errc::not_found,
+                 fmt::format("this site has no recovery point of '{}' at {}; see `claudefs site status`",
+                             pair.volume_name, pair.peer_name));
+}
+
 }  // namespace
 
 site::Task<std::vector<site::PairStatus>> pair_statuses(site::Admin admin, PairFilter filter) {
@@ -82,20 +91,24 @@ site::Task<void> change_pair(site::Admin admin, PairFilter filter, PairChange ch
   co_return co_await admin.change(link, edit).result();
 }
 
-site::Task<std::string> promote_for_recovery(site::Admin admin, PairFilter filter) {
+site::Task<std::string> promote_for_recovery(site::Admin admin, PairFilter filter, CheckPoint check) {
   const auto [link, pair] = co_await select_pair(admin, filter);
-  std::vector<meta::Snapshot> points = co_await site::list_recovery_points(&admin.router, pair.volume, link);
-  if (!points.empty()) {
-    for (const auto& [each, settings] : co_await admin.select(pair.volume_name, ""))
-      co_await admin.set_paused(each, true);
-    co_await admin.promote(pair.volume);
-    points = co_await site::list_recovery_points(&admin.router, pair.volume, link);
+  co_await find_newest_point(admin, link, pair);
+  // The pause comes before the check, because it keeps the point and the volume as they are.
+  std::vector<u64> paused;
+  for (const auto& [each, settings] : co_await admin.select(pair.volume_name, "")) {
+    if (!settings.paused) paused.push_back(each);
+    co_await admin.set_paused(each, true);
   }
-  if (points.empty())
-    co_return fail(Errc::not_found,
-                   fmt::format("this site has no recovery point of '{}' at {}; see `claudefs site status`",
-                               pair.volume_name, pair.peer_name));
-  co_return pair.volume_name + "@" + points.back().name;
+  const std::string point = co_await find_newest_point(admin, link, pair);
+  if (const Result<void> allowed = co_await check(pair.volume_name, point).result(); !allowed) {
+    for (const u64 each : paused) co_await admin.change(each, [](site::Pair& own) { own.paused = false; });
+    co_return fail(allowed.error().code,
+                   fmt::format("nothing was changed, because {}@{} cannot be restored completely: {}",
+                               pair.volume_name, point, allowed.error().text));
+  }
+  co_await admin.promote(pair.volume);
+  co_return pair.volume_name + "@" + co_await find_newest_point(admin, link, pair);
 }
 
 site::Task<Unpaired> unpair_volume(site::Admin admin, PairFilter filter, bool dry_run) {

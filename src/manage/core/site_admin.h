@@ -32,8 +32,10 @@ site::Task<std::string> create_site_token(site::Admin admin, std::string volume,
 site::Task<site::Paired> pair_volume(site::Admin admin, site::PairRequest request);
 site::Task<void> change_pair(site::Admin admin, PairFilter filter, PairChange change);
 // Pauses the pair, so that no later change mixes with the point, and makes the volume writable. Returns the
-// newest recovery point, as VOLUME@NAME, for the caller to restore. not_found: nothing was changed.
-site::Task<std::string> promote_for_recovery(site::Admin admin, PairFilter filter);
+// newest recovery point, as VOLUME@NAME, for the caller to restore. If there is none, or `check` refuses it,
+// the pair goes on as before.
+using CheckPoint = std::function<site::Task<void>(std::string volume, std::string snapshot)>;
+site::Task<std::string> promote_for_recovery(site::Admin admin, PairFilter filter, CheckPoint check);
 site::Task<Unpaired> unpair_volume(site::Admin admin, PairFilter filter, bool dry_run);
 
 // False after the timeout; 0: no limit.

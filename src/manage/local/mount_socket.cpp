@@ -218,6 +218,10 @@ Result<int> ask_mount_briefly(const access::fuse::Mounted& mounted, const MountQ
 
 Result<MountAnswer> ask_behind_mount(const std::string& mount_point, const MountQuestion& question) {
   TRY_ASSIGN(const access::fuse::Mounted mounted, access::fuse::find_mount(mount_point));
+  return ask_behind_mount(mounted, question);
+}
+
+Result<MountAnswer> ask_behind_mount(const access::fuse::Mounted& mounted, const MountQuestion& question) {
   TRY_ASSIGN(const int connection, ask_mount(mounted, question));
   const Result<Buffer> body = receive_message(connection);
   ::close(connection);

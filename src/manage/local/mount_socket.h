@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "access/fuse/mount.h"
+#include "manage/local/mount_location.h"
 #include "manage/local/mount_survival.h"
 #include "manage/reports/flash_report.h"
 #include "manage/reports/quota_report.h"
@@ -42,9 +43,11 @@ struct MountQuestion {     // fields are only ever appended: the two processes m
   std::optional<search::QueryRequest> search;  // the mount fills in the volume and the caller
   bool supports_passthrough = false;           // with `hand_over`
   bool survival = false;                       // instead of `quota`
+  std::optional<LocateQuestion> locate;        // instead of `quota`
   static auto fields(auto& self) {
     return field_list(self.hand_over, self.trash, self.quota, self.flash, self.unmount, self.supports_idmap,
-                      self.empty_trash, self.trace, self.search, self.supports_passthrough, self.survival);
+                      self.empty_trash, self.trace, self.search, self.supports_passthrough, self.survival,
+                      self.locate);
   }
 };
 struct MountAnswer {  // to a question of a user
@@ -57,9 +60,10 @@ struct MountAnswer {  // to a question of a user
   TraceAnswer trace;
   std::optional<search::ResultPage> search;
   std::optional<MountSurvival> survival;
+  std::optional<MountLocation> location;
   static auto fields(auto& self) {
     return field_list(self.code, self.error, self.trash, self.quota, self.flash, self.unmount_accepted,
-                      self.trace, self.search, self.survival);
+                      self.trace, self.search, self.survival, self.location);
   }
 };
 struct AskedMount {
@@ -95,6 +99,7 @@ Result<int> ask_mount(const access::fuse::Mounted& mounted, const MountQuestion&
 // The same, but it fails instead of waiting, and a read from the connection waits for a second at most.
 Result<int> ask_mount_briefly(const access::fuse::Mounted& mounted, const MountQuestion& question);
 // For a user's question: returns the answer of the process that serves this mount.
+Result<MountAnswer> ask_behind_mount(const access::fuse::Mounted& mounted, const MountQuestion& question);
 Result<MountAnswer> ask_behind_mount(const std::string& mount_point, const MountQuestion& question);
 // `descriptor` goes along, unless it is -1.
 Result<void> send_message(int connection, const Buffer& body, int descriptor = -1);

@@ -9,7 +9,6 @@
 #include <string_view>
 
 #include "bootstrap/host.h"
-#include "manage/reports/text.h"
 
 namespace claudefs::manage {
 
@@ -40,13 +39,14 @@ static std::string read_mountinfo_field(std::istream& fields) {
   return text;
 }
 
-std::vector<ListedMount> list_claudefs_mounts(const std::string& mountinfo) {
+static std::vector<ListedMount> read_claudefs_mounts(const std::string& mountinfo) {
   std::vector<ListedMount> out;
   std::istringstream table(bootstrap::read_file(mountinfo).value_or(""));
   for (std::string line, skipped; std::getline(table, line);) {
     std::istringstream fields(line);
     ListedMount mount;
-    fields >> skipped >> skipped >> mount.device >> skipped;
+    fields >> mount.id >> skipped >> mount.device;
+    mount.root = read_mountinfo_field(fields);
     mount.mount_point = read_mountinfo_field(fields);
     while (fields >> skipped && skipped != "-") {
     }
@@ -55,34 +55,22 @@ std::vector<ListedMount> list_claudefs_mounts(const std::string& mountinfo) {
     constexpr std::string_view kOwner = ",user_id=";
     if (const std::size_t at = line.rfind(kOwner); at != line.npos)
       mount.owner = static_cast<unsigned>(std::strtoul(line.c_str() + at + kOwner.size(), nullptr, 10));
-    if (std::ranges::count(out, mount.device, &ListedMount::device) == 0) out.push_back(std::move(mount));
+    out.push_back(std::move(mount));
   }
   return out;
 }
 
-std::optional<MountedPath> path_in_mount(const std::string& path) {
-  std::istringstream table(bootstrap::read_file("/proc/self/mountinfo").value_or(""));
-  std::string longest, type, source, directory;
-  for (std::string line, skipped; std::getline(table, line);) {
-    std::istringstream fields(line);
-    fields >> skipped >> skipped >> skipped;
-    const std::string root = read_mountinfo_field(fields), mount = read_mountinfo_field(fields);
-    const bool above = mount == "/" || path == mount || path.starts_with(mount + "/");
-    if (!above || mount.size() < longest.size()) continue;
-    longest = mount;
-    directory = root == "/" ? "" : root;  // a bind mount may show only this
-    while (fields >> skipped && skipped != "-") {
-    }
-    type = read_mountinfo_field(fields);
-    source = read_mountinfo_field(fields);
-  }
-  if (type != "fuse.claudefs") return std::nullopt;
-  MountedPath out;
-  if (const Result<MountSource> parts = parse_mount_source(source)) out.volume = parts->volume;
-  out.path = directory + path.substr(longest == "/" ? 0 : longest.size());
-  out.mount_point = longest;
-  if (out.path.empty()) out.path = "/";
+std::vector<ListedMount> list_claudefs_mounts(const std::string& mountinfo) {
+  std::vector<ListedMount> out;
+  for (ListedMount& mount : read_claudefs_mounts(mountinfo))
+    if (std::ranges::count(out, mount.device, &ListedMount::device) == 0) out.push_back(std::move(mount));
   return out;
+}
+
+std::optional<ListedMount> find_claudefs_mount(unsigned long long id) {
+  for (ListedMount& mount : read_claudefs_mounts("/proc/self/mountinfo"))
+    if (mount.id == id) return std::move(mount);
+  return std::nullopt;
 }
 
 // The longest mount point of `table` that contains `path`.

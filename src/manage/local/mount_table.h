@@ -13,17 +13,13 @@ bool admits_others(const std::string& device);
 struct ListedMount {
   std::string device, mount_point, source;
   unsigned owner = 0;
+  unsigned long long id = 0;
+  std::string root;  // a bind mount shows only this part of the file system
 };
 // One entry for each file system: the first, if it has bind mounts.
 std::vector<ListedMount> list_claudefs_mounts(const std::string& mountinfo);
-struct MountedPath {
-  std::string volume;
-  std::string path;  // from the root of the volume
-  std::string mount_point;
-};
-// Finds the ClaudeFS mount that contains an absolute path, and the path within its volume. Returns nothing if
-// the path is not in a ClaudeFS.
-std::optional<MountedPath> path_in_mount(const std::string& path);
+// By the kernel's ID of a mount of this process. Nothing if that is no ClaudeFS.
+std::optional<ListedMount> find_claudefs_mount(unsigned long long id);
 // If `fstab` says that an absolute path lies on a file system that is not mounted now, returns where that
 // belongs.
 std::optional<std::string> missing_mount_of(const std::string& path, const std::string& fstab = "/etc/fstab",

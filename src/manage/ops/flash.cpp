@@ -13,7 +13,7 @@
 #include "base/progress_line.h"
 #include "manage/local/file_walk.h"
 #include "manage/local/mount_socket.h"
-#include "manage/local/mount_table.h"
+#include "manage/local/mounted_path.h"
 #include "manage/local/process.h"
 #include "manage/operation.h"
 #include "manage/reports/json_text.h"
@@ -68,27 +68,21 @@ class FlashAsker {
   using Take = std::function<Result<void>(const FileOnFlash&)>;
   FlashAsker(bool warm, Take take) : warm_(warm), take_(std::move(take)) {}
 
-  // `path` is absolute and without symbolic links.
   Result<void> add(const std::string& path) {
-    if (paths_.size() == kFilesAtOnce || bytes_ > kPathBytesAtOnce) TRY(ask());
-    if (mount_point_.empty() || !path.starts_with(mount_point_ + "/")) {
+    TRY_ASSIGN(const std::optional<MountedPath> mounted, locator_.locate(path, LastLink::keep));
+    if (!mounted) return fail(not_mounted(path));
+    if (paths_.size() == kFilesAtOnce || bytes_ > kPathBytesAtOnce || mounted->mount.device != mount_.device)
       TRY(ask());
-      const std::optional<MountedPath> mounted = path_in_mount(path);
-      if (!mounted) return fail(not_mounted(path));
-      mount_point_ = mounted->mount_point;
-      bound_directory_ = path_in_mount(mount_point_).value_or(*mounted).path;
-      if (bound_directory_ == "/") bound_directory_.clear();
-    }
+    mount_ = mounted->mount;
     paths_.push_back(path);
-    question_.paths.push_back(bound_directory_ + path.substr(mount_point_.size()));
-    bytes_ += path.size();
+    question_.paths.push_back(mounted->path);
+    bytes_ += mounted->path.size();
     return {};
   }
   Result<void> ask() {
     if (paths_.empty()) return {};
     question_.warm = warm_;
-    TRY_ASSIGN(const MountAnswer answer,
-               ask_behind_mount(mount_point_, {.flash = std::exchange(question_, {})}));
+    TRY_ASSIGN(const MountAnswer answer, ask_behind_mount(mount_, {.flash = std::exchange(question_, {})}));
     const std::vector<std::string> paths = std::exchange(paths_, {});
     bytes_ = 0;
     if (answer.flash.files.size() != paths.size())
@@ -101,8 +95,8 @@ class FlashAsker {
  private:
   bool warm_;
   Take take_;
-  std::string mount_point_;
-  std::string bound_directory_;  // of the volume, if the mount shows only that
+  PathLocator locator_;
+  access::fuse::Mounted mount_;  // of `paths_`
   std::vector<std::string> paths_;
   FlashQuestion question_;
   std::size_t bytes_ = 0;
@@ -306,7 +300,8 @@ Result<void> find_paths(std::vector<std::string>& paths) {
     std::error_code error;
     const std::string real = std::filesystem::canonical(path, error);
     if (error) return fail_errno(error.value(), path);
-    if (!path_in_mount(real)) return fail(not_mounted(path));
+    TRY_ASSIGN(const std::optional<std::string> mount_point, find_mount_point(real));
+    if (!mount_point) return fail(not_mounted(path));
     path = real;
   }
   return {};

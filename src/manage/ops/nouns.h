@@ -35,8 +35,9 @@ void add_export_operations(Table& table);
 void add_s3_operations(Table& table);
 
 // What other nouns and the executable use.
-Reply restore_snapshot(Context* context, Call call);   // `name` and `path`, in a session on the volume
-Reply create_node_token(Context* context, Call call);  // `minutes`
+Reply check_snapshot_restore(Context* context, Call call);  // `name`, in a session on the volume
+Reply restore_snapshot(Context* context, Call call);        // `name` and `path`, in a session on the volume
+Reply create_node_token(Context* context, Call call);       // `minutes`
 // Pairs the default volumes, unless the second cluster has a pair already.
 Result<void> pair_playgrounds(const std::string& first_file, const std::string& second_file);
 // Creates the volume that holds buckets and keys, if it is missing.

@@ -1,24 +1,23 @@
 // The usage and limits of volumes, users, groups and directories. docs/quotas.md
 #include <grp.h>
 #include <pwd.h>
-#include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <cstdio>
-#include <cstring>
 #include <map>
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 
-#include "admin/directory_paths.h"
+#include "client/directory_paths.h"
 #include "client/quota.h"
 #include "manage/core/cluster_access.h"
 #include "manage/core/tenant_admin.h"
 #include "manage/core/volume_admin.h"
 #include "manage/local/mount_socket.h"
-#include "manage/local/mount_table.h"
+#include "manage/local/mounted_path.h"
 #include "manage/local/process.h"
 #include "manage/operation.h"
 #include "manage/reports/quota_report.h"
@@ -49,25 +48,27 @@ Result<u64> id_of(const std::string& text, const char* what, Entry* (*find)(cons
 }
 
 // The inode numbers that a mount shows are those of the cluster.
-Result<void> choose_quota_directory(const std::string& path, Call& call) {
-  const std::optional<MountedPath> mounted = path_in_mount(absolute_path(path));
+Result<void> choose_quota_directory(const Console& console, const std::string& path, Call& call) {
+  TRY_ASSIGN(const std::optional<MountedPath> mounted, PathLocator().locate(path));
   if (!mounted)
     return fail(Errc::invalid_argument, fmt::format("{} is in no ClaudeFS mount of this machine", path));
   if (!call.id.empty() && call.id != mounted->volume)
     return fail(Errc::invalid_argument,
                 fmt::format("{} is in volume '{}': leave --volume out", path, mounted->volume));
-  struct stat found{};
-  if (::stat(path.c_str(), &found) != 0)
-    return fail(errc_of_errno(errno), fmt::format("{}: {}", path, std::strerror(errno)));
+  if (is_of_other_cluster(*mounted, console.cluster_file))
+    return fail(Errc::invalid_argument,
+                fmt::format("{} is not in the cluster of {}: name its file with --cluster", path,
+                            console.cluster_file));
+  if (mounted->inode == InodeId{}) return fail_errno(ENOENT, path);
   // With names=fast the servers may not know a new directory yet.
-  if (S_ISDIR(found.st_mode)) TRY(sync_directory(path));
+  if (mounted->is_directory) TRY(sync_directory(path));
   call.id = mounted->volume;
-  call.body.update({{"kind", "directory"}, {"inode", found.st_ino}});
+  call.body.update({{"kind", "directory"}, {"inode", mounted->inode.value}});
   return {};
 }
 
-Result<void> choose_quota_subject(Console&, Call& call) {
-  if (const auto path = call.text("directory")) return choose_quota_directory(*path, call);
+Result<void> choose_quota_subject(Console& console, Call& call) {
+  if (const auto path = call.text("directory")) return choose_quota_directory(console, *path, call);
   if (call.id.empty()) call.id = meta::kDefaultVolumeName;
   call.body["kind"] = "volume";
   if (const auto user = call.text("user")) {
@@ -143,10 +144,8 @@ Reply show_quota(Context* context, Call call) {
 
 // What counts for this user at a path, as the process behind the mount says it.
 Result<void> show_own(const std::string& path, QuotaQuestion question) {
-  std::error_code error;
-  const std::string real = std::filesystem::canonical(path, error);
-  if (error) return fail_errno(error.value(), path);
-  const std::optional<MountedPath> mounted = path_in_mount(real);
+  if (::access(path.c_str(), F_OK) != 0) return fail_errno(errno, path);
+  TRY_ASSIGN(const std::optional<MountedPath> mounted, PathLocator().locate(path));
   if (!mounted)
     return fail(
         Errc::invalid_argument,
@@ -155,7 +154,7 @@ Result<void> show_own(const std::string& path, QuotaQuestion question) {
                     path));
   question.asked = true;
   question.path = mounted->path;
-  TRY_ASSIGN(const MountAnswer answer, ask_behind_mount(mounted->mount_point, {.quota = question}));
+  TRY_ASSIGN(const MountAnswer answer, ask_behind_mount(mounted->mount, {.quota = question}));
   if (answer.quota.empty())
     return fail(Errc::unsupported,
                 "the process that serves this mount is of an older release: unmount, and mount again");
@@ -197,17 +196,24 @@ runtime::Task<Result<void>> count_quota_directory(Context* context, QuotaSubject
 }
 
 // Limits that are not given stay unchanged.
-Reply change_limits(Context* context, QuotaSubject subject, Call call) {
-  QuotaTable table = co_await client::read_quotas(context->router);
-  meta::QuotaLimits limits = table[subject].limits;
+Result<meta::QuotaLimits> changed_limits(meta::QuotaLimits limits, const Call& call) {
   limits.hard.bytes = call.number("limit_bytes").value_or(limits.hard.bytes);
   limits.hard.inodes = call.number("limit_inodes").value_or(limits.hard.inodes);
   limits.soft.bytes = call.number("soft_bytes").value_or(limits.soft.bytes);
   limits.soft.inodes = call.number("soft_inodes").value_or(limits.soft.inodes);
   limits.grace_seconds = call.body.value("grace_seconds", limits.grace_seconds);
-  co_await check_soft_limits(limits);
-  if (subject.kind == QuotaKind::directory)
+  TRY(check_soft_limits(limits));
+  return limits;
+}
+
+Reply change_limits(Context* context, QuotaSubject subject, Call call) {
+  if (subject.kind == QuotaKind::directory) {
+    co_await changed_limits(meta::QuotaLimits(), call);  // a count cannot be undone
+    // It comes first, because it ends the limits of a removed directory that had the same id.
     co_await count_quota_directory(context, subject, text_of(call, "directory"));
+  }
+  QuotaTable table = co_await client::read_quotas(context->router);
+  const meta::QuotaLimits limits = co_await changed_limits(table[subject].limits, call);
   co_await client::set_quota(context->router, subject, limits);
   if (context->console == nullptr) co_return Json::object();
   co_await context->env.executor().sleep(kQuotaPropagation);
@@ -303,7 +309,7 @@ Reply list_directories(Context* context, Call call) {
   });
   const VolumeNames names = {{volume.id, volume.name}};
   Json page = co_await web::page_of(call, largest_first(quota_items(table, names)));
-  admin::DirectoryPaths paths(*context->files);
+  client::DirectoryPaths paths(*context->files);
   for (Json& item : page["items"]) {
     const Result<std::string> path =
         co_await paths.path_of(InodeId{std::stoull(item["id"].get<std::string>())}).result();

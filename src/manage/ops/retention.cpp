@@ -14,7 +14,7 @@
 #include "manage/core/retention_admin.h"
 #include "manage/local/ask.h"
 #include "manage/local/file_walk.h"
-#include "manage/local/mount_table.h"
+#include "manage/local/mounted_path.h"
 #include "manage/operation.h"
 #include "manage/reports/json_text.h"
 #include "manage/reports/text.h"
@@ -98,16 +98,15 @@ Error explain_refusal(int code, const meta::RetentionStatus& status, const meta:
   return because("only its owner and root may retain it");
 }
 
-std::string path_for_audit(const std::string& path) {
-  std::error_code ignored;
-  const std::optional<MountedPath> mounted = path_in_mount(std::filesystem::canonical(path, ignored));
+std::string path_for_audit(PathLocator& locator, const std::string& path) {
+  const std::optional<MountedPath> mounted = locator.locate(path).value_or(std::nullopt);
   return mounted ? mounted->path : path;
 }
 
-Result<json> protect_file(const std::string& path, Change change) {
+Result<json> protect_file(PathLocator& locator, const std::string& path, Change change) {
   TRY_ASSIGN(meta::RetentionStatus status, read_status(path));
   if (!change) return protection_json(status);
-  if (change->may_weaken()) change->path = path_for_audit(path);
+  if (change->may_weaken()) change->path = path_for_audit(locator, path);
   const Buffer value = wire::encode(*change);
   if (::lsetxattr(path.c_str(), meta::kRetentionXattr, value.data(), value.size(), 0) != 0)
     return fail(explain_refusal(errno, status, *change));
@@ -115,21 +114,22 @@ Result<json> protect_file(const std::string& path, Change change) {
   return protection_json(status);
 }
 
-Result<void> protect_path(const std::string& path, const RetentionFlags& flags, const Change& change,
-                          Report& report) {
+Result<void> protect_path(PathLocator& locator, const std::string& path, const RetentionFlags& flags,
+                          const Change& change, Report& report) {
   std::error_code error;
   const std::filesystem::file_status status = std::filesystem::symlink_status(path, error);
   if (error) return fail(errc_of_errno(error.value()), error.message());
   if (is_directory(status) && flags.recursive) {
     const auto visit = [&](const WalkedFile& each) {
-      if (S_ISREG(each.status.st_mode)) report.add("path", each.path, protect_file(each.path, change));
+      if (S_ISREG(each.status.st_mode))
+        report.add("path", each.path, protect_file(locator, each.path, change));
       return Result<void>();
     };
     return walk_files({path}, visit, [&report](const Error& trouble) { report.add_error(trouble); });
   }
   if (change && !is_regular_file(status))
     return fail(Errc::invalid_argument, "only regular files can be retained; -r takes all in a directory");
-  report.add("path", path, protect_file(path, change));
+  report.add("path", path, protect_file(locator, path, change));
   return {};
 }
 
@@ -156,8 +156,9 @@ Result<void> protect_all(Console& console, const RetentionFlags& flags, Change c
     TRY(run_as_admin(flags.file, [&](runtime::Env&, ClusterClient& cluster) {
       return protect_snapshots(*cluster.router, flags, change, report);
     }));
+  PathLocator locator;
   for (const std::string& path : flags.paths)
-    if (const Result<void> done = protect_path(path, flags, change, report); !done)
+    if (const Result<void> done = protect_path(locator, path, flags, change, report); !done)
       report.add("path", path, fail(done.error()));
   report.finish();
   return {};

@@ -2,8 +2,6 @@
 #include <pwd.h>
 #include <unistd.h>
 
-#include <filesystem>
-
 #include <fmt/format.h>
 
 #include "base/log.h"
@@ -11,7 +9,7 @@
 #include "bootstrap/connection.h"
 #include "manage/core/cluster_access.h"
 #include "manage/local/mount_socket.h"
-#include "manage/local/mount_table.h"
+#include "manage/local/mounted_path.h"
 #include "manage/local/process.h"
 #include "manage/operation.h"
 #include "manage/reports/search_output.h"
@@ -31,13 +29,13 @@ struct SearchFlags {
 
 using FetchPage = std::function<search::Task<search::ResultPage>(search::QueryRequest)>;
 
-search::Task<search::ResultPage> fetch_through_mount(std::string mount_point, search::QueryRequest request) {
+search::Task<search::ResultPage> fetch_through_mount(MountedPath mounted, search::QueryRequest request) {
   const MountQuestion question{.search = std::move(request)};
-  MountAnswer answer = co_await ask_behind_mount(mount_point, question);
+  MountAnswer answer = co_await ask_behind_mount(mounted.mount, question);
   if (answer.search) co_return std::move(*answer.search);
-  co_return fail(
-      Errc::unsupported,
-      fmt::format("an older release serves the mount: run `claudefs mount --replace {}`", mount_point));
+  co_return fail(Errc::unsupported,
+                 fmt::format("an older release serves the mount: run `claudefs mount --replace {}`",
+                             mounted.mount_point));
 }
 
 // Returns the index's age in milliseconds.
@@ -138,10 +136,10 @@ Result<void> run_search(SearchFlags flags) {
                   : flags.print0                        ? paths0
                   : flags.query.kind == QueryKind::find ? paths
                                                         : table;
-  std::error_code error;
-  const std::string local =
-      std::filesystem::weakly_canonical(absolute_path(flags.path.empty() ? "." : flags.path), error);
-  const auto mounted = flags.volume.empty() ? path_in_mount(local) : std::nullopt;
+  std::optional<MountedPath> mounted;
+  if (flags.volume.empty()) {
+    TRY_ASSIGN(mounted, PathLocator().locate(flags.path));
+  }
   if (!mounted && !flags.path.empty() && flags.volume.empty())
     return fail(Errc::invalid_argument,
                 fmt::format("{} is not in a ClaudeFS mount; for a path inside a volume, add --volume NAME",
@@ -155,14 +153,17 @@ Result<void> run_search(SearchFlags flags) {
     return run_on_reactor(
         [&](runtime::Reactor& reactor) { return search_cluster(reactor.env(), &flags, output); });
   }
-  if (output.readable && std::filesystem::is_regular_file(local, error))
+  if (output.readable && mounted->inode != InodeId{} && !mounted->is_directory)
     return fail(Errc::not_directory,
                 fmt::format("{} is a file: give a directory", printable_path(flags.path)));
   flags.query.path = mounted->path;
-  if (output.readable) output.prefix = mounted->mount_point;
+  if (output.readable) {
+    output.in_volume = mounted->path == "/" ? "" : mounted->path;
+    output.prefix = mounted->local == "/" ? "" : mounted->local;
+  }
   return run_on_reactor([&](runtime::Reactor&) {
-    return print_queries(std::bind_front(fetch_through_mount, mounted->mount_point), {.query = flags.query},
-                         &flags, output);
+    return print_queries(std::bind_front(fetch_through_mount, *mounted), {.query = flags.query}, &flags,
+                         output);
   });
 }
 

@@ -134,11 +134,18 @@ Reply set_pair(Context* context, Call call) {
   co_return co_await report_pairs(context, std::move(call));
 }
 
+site::Task<void> check_point(Context* context, std::string volume, std::string snapshot) {
+  Call call;
+  call.body["name"] = std::move(snapshot);
+  co_await in_session(context, std::move(volume), check_snapshot_restore, std::move(call));
+  co_return Result<void>();
+}
+
 Reply promote_pair(Context* context, Call call) {
   const site::Admin admin = site_admin_of(context);
   std::string point;  // VOLUME@NAME
   if (call.flag("from_recovery_point")) {
-    point = co_await promote_for_recovery(admin, pair_filter_of(call));
+    point = co_await promote_for_recovery(admin, pair_filter_of(call), std::bind_front(check_point, context));
   } else {
     for (const auto& [link, pair] : co_await admin.select(call.id, text_of(call, "site")))
       co_await admin.promote(pair.volume);

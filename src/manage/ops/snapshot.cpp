@@ -5,12 +5,14 @@
 
 #include "manage/core/admin_access.h"
 #include "manage/core/volume_admin.h"
+#include "manage/local/mounted_path.h"
 #include "manage/local/process.h"
 #include "manage/operation.h"
 #include "manage/ops/nouns.h"
 #include "manage/reports/snapshot_report.h"
 #include "manage/reports/text.h"
 #include "manage/tenancy.h"
+#include "meta/recovery_points.h"
 
 namespace claudefs::manage {
 namespace {
@@ -46,11 +48,30 @@ Result<std::string> sibling_name(const Target& first, const std::string& text) {
   return fail(Errc::invalid_argument, "the snapshots must be of one volume");
 }
 
+// No volume's name begins like "/a" or "./a", so such a target is a path in a mount.
+Result<Target> locate_target(const Console& console, const std::string& text) {
+  Target target = split_target(text);
+  if (!text.starts_with('/') && target.volume != "." && target.volume != "..") return target;
+  const std::string path = target.volume + target.path;
+  TRY_ASSIGN(std::optional<MountedPath> mounted, PathLocator().locate(path, LastLink::keep));
+  // A link stands for itself, so that it can be restored, unless it leads to a directory of another volume.
+  const std::optional<MountedPath> behind = PathLocator().locate(path).value_or(std::nullopt);
+  if (!mounted || (behind && behind->is_directory && behind->volume != mounted->volume)) mounted = behind;
+  if (!mounted) return Target{};
+  if (is_of_other_cluster(*mounted, console.cluster_file))
+    return fail(Errc::invalid_argument,
+                fmt::format("{} is not in the cluster of {}: name its file with --cluster", path,
+                            console.cluster_file));
+  return Target{mounted->volume, mounted->path, target.name};
+}
+
 // Turns a command's operands into the fields of a request.
-Result<void> take_snapshot_target(Console&, Call& call) {
-  const Target target = split_target(text_of(call, "target"));
+Result<void> take_snapshot_target(Console& console, Call& call) {
+  TRY_ASSIGN(const Target target, locate_target(console, text_of(call, "target")));
   if (call.text("target") && (target.volume.empty() || target.volume.contains('@')))
-    return fail(Errc::invalid_argument, "write VOLUME[/PATH][@NAME], such as default/projects@monday");
+    return fail(
+        Errc::invalid_argument,
+        "write VOLUME[/PATH][@NAME], such as default/projects@monday, or a path in a mount before the @");
   // With an unset variable, VOLUME@$NAME would stand for the present state.
   if (text_of(call, "target").ends_with('@') || text_of(call, "to").ends_with('@'))
     return fail(Errc::invalid_argument, "name the snapshot, as in VOLUME@NAME, or leave the @ out");
@@ -248,13 +269,25 @@ Argument snapshot_target(std::string_view form) {
 
 }  // namespace
 
+Reply check_snapshot_restore(Context* context, Call call) {
+  const SnapshotAdmin admin = snapshot_admin_of(context);
+  co_await admin.check_restore(text_of(call, "name"));
+  co_return Json();
+}
+
 Reply restore_snapshot(Context* context, Call call) {
   const SnapshotAdmin admin = snapshot_admin_of(context);
+  const bool is_point = meta::is_recovery_point((co_await admin.find(text_of(call, "name"))).ref.id);
   const client::SnapshotRestored done = co_await admin.restore(text_of(call, "name"), text_of(call, "path"));
   for (const std::string& failure : done.failures) context->show("failed: " + printable_path(failure) + "\n");
   context->show(
       fmt::format("{} restored, {} removed, {} unchanged, {} failed\nthe state before is in {}@{}\n",
                   done.restored, done.removed, done.unchanged, done.failed, call.id, done.replaced.name));
+  if (done.made_directories != 0 && is_point)
+    context->warn(
+        fmt::format("{} directories were made again. A recovery point has no quotas: set those that they had "
+                    "at this site.\n",
+                    done.made_directories));
   if (done.failed != 0) context->set_incomplete();
   co_return restored_json(done);
 }

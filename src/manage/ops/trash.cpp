@@ -12,7 +12,7 @@
 #include "manage/core/copy_list.h"
 #include "manage/local/ask.h"
 #include "manage/local/mount_socket.h"
-#include "manage/local/mount_table.h"
+#include "manage/local/mounted_path.h"
 #include "manage/operation.h"
 #include "manage/reports/text.h"
 #include "manage/reports/trash_report.h"
@@ -26,7 +26,7 @@ struct TrashFlags {
   std::string file = kClusterFile;
   std::string path;
   std::string volume;
-  std::string asked = absolute_path(".");  // says which mount is meant
+  std::optional<MountedPath> mounted;  // the path, or else this directory
   std::string to;
   std::string id;
   double older_than = 0;  // hours
@@ -55,20 +55,39 @@ meta::Caller own_identity() {
   return out;
 }
 
+// This directory need not be usable if the volume is named.
+Result<void> choose_mount_here(TrashFlags& options) {
+  Result<std::optional<MountedPath>> here = PathLocator().locate(".");
+  if (!here && options.volume.empty()) return fail(here.error());
+  options.mounted = here.value_or(std::nullopt);
+  if (options.mounted && is_of_other_cluster(*options.mounted, options.file)) {
+    options.only_through_mount = options.file == kClusterFile && options.volume.empty();
+    if (!options.only_through_mount) options.mounted.reset();
+  }
+  if (options.mounted && options.volume.empty()) options.volume = options.mounted->volume;
+  return {};
+}
+
 // Accepts a path below a mount of this machine, which also determines the volume, or a path from the volume's
 // root.
-Result<std::string> path_of(const std::string& text, std::string& volume) {
+Result<std::string> path_of(const std::string& text, LastLink last, TrashFlags& options) {
   if (text.starts_with('?')) return text;  // `trash list` shows files this way if their directory is gone
-  if (const std::optional<MountedPath> mounted = path_in_mount(absolute_path(text))) {
-    if (volume.empty()) volume = mounted->volume;
-    if (volume == mounted->volume) return mounted->path;
+  TRY_ASSIGN(const std::optional<MountedPath> mounted, PathLocator().locate(text, last));
+  if (!mounted && text.starts_with('/')) return text;
+  if (!mounted)
+    return fail(
+        Errc::invalid_argument,
+        fmt::format("{} is in no ClaudeFS mount; give a path in one, or from the volume's root with /",
+                    text));
+  if (options.volume.empty()) options.volume = mounted->volume;
+  if (options.volume != mounted->volume)
     return fail(Errc::invalid_argument,
-                fmt::format("{} is in the volume '{}', not in '{}'", text, mounted->volume, volume));
-  }
-  if (text.starts_with('/')) return text;
-  return fail(
-      Errc::invalid_argument,
-      fmt::format("{} is in no ClaudeFS mount; give a path in one, or from the volume's root with /", text));
+                fmt::format("{} is in the volume '{}', not in '{}'", text, mounted->volume, options.volume));
+  if (!options.mounted) options.mounted = mounted;
+  if (options.mounted->cluster && mounted->cluster && options.mounted->cluster != mounted->cluster)
+    return fail(Errc::invalid_argument, fmt::format("{} is in another cluster", text));
+  options.only_through_mount |= is_of_other_cluster(*mounted, options.file);
+  return mounted->path;
 }
 
 Result<InodeId> trash_id_of(const std::string& text) {
@@ -80,61 +99,58 @@ Result<InodeId> trash_id_of(const std::string& text) {
               fmt::format("--id {}: give the id that `claudefs trash list` shows", text));
 }
 
-runtime::Task<Result<void>> answer_here(runtime::Env* env, client::FileSystem* files, MountQuestion question,
-                                        TrashAnswer* answer) {
+Reply answer_here(MountQuestion question, TrashAnswer* answer, Context* context, Call) {
+  client::FileSystem& files = *context->files;
   if (question.empty_trash)
-    *answer = co_await empty_trash(*env, *files, own_identity(), *question.empty_trash);
+    *answer =
+        co_await empty_trash(context->env, files, context->router, own_identity(), *question.empty_trash);
   else
-    *answer = co_await answer_trash(*files, own_identity(), std::move(question.trash));
-  co_return Result<void>();
+    *answer = co_await answer_trash(files, context->router, own_identity(), std::move(question.trash));
+  co_return Json();
 }
 
 // Whoever may not read the cluster file asks the process behind the mount, which knows who asks.
-Result<TrashAnswer> ask_trash(const TrashFlags& options, const MountQuestion& question) {
-  const std::optional<MountedPath> mounted = path_in_mount(options.asked);
-  if ((options.only_through_mount || !may_read_cluster_file(options.file)) && mounted &&
-      (options.volume.empty() || options.volume == mounted->volume)) {
-    TRY_ASSIGN(MountAnswer answer, ask_behind_mount(mounted->mount_point, question));
+Result<TrashAnswer> ask_trash(Console& console, const TrashFlags& options, const MountQuestion& question) {
+  if ((options.only_through_mount || !may_read_cluster_file(options.file)) && options.mounted &&
+      options.volume == options.mounted->volume) {
+    TRY_ASSIGN(MountAnswer answer, ask_behind_mount(options.mounted->mount, question));
     return std::move(answer.trash);
   }
-  client::Options files;
-  files.client_name = "claudefs trash";
-  if (!options.volume.empty()) files.volume = options.volume;
   TrashAnswer answer;
-  TRY(run_on_files(options.file, files, [&](runtime::Env& env, client::FileSystem& at) {
-    return answer_here(&env, &at, question, &answer);
-  }));
+  const std::string volume = options.volume.empty() ? meta::kDefaultVolumeName : options.volume;
+  const auto work = [&](Context* context, Call call) {
+    return in_session(context, volume, std::bind_front(answer_here, question, &answer), std::move(call));
+  };
+  TRY(perform(console, work, {}, ClusterFile::any));
   return answer;
 }
 
 Result<void> list_trash_here(Console& console, const Call& call) {
   TrashFlags options = trash_flags_of(console, call);
-  if (options.path.empty()) {
-    const std::optional<MountedPath> here = path_in_mount(options.asked);
-    if (here && options.volume.empty()) options.volume = here->volume;
-    options.path = "/";
-  }
-  if (options.path != "/") options.asked = absolute_path(options.path);
-  TRY_ASSIGN(options.path, path_of(options.path, options.volume));
+  TRY_ASSIGN(options.path, options.path.empty() ? "/" : path_of(options.path, LastLink::follow, options));
+  if (!options.mounted) TRY(choose_mount_here(options));
   TRY_ASSIGN(const TrashAnswer answer,
-             ask_trash(options, {.trash = {.path = options.path, .json = options.json}}));
+             ask_trash(console, options, {.trash = {.path = options.path, .json = options.json}}));
   std::fputs(answer.text.c_str(), stdout);
   return {};
 }
 
 Result<void> restore_trash_here(Console& console, const Call& call) {
   TrashFlags options = trash_flags_of(console, call);
-  options.asked = absolute_path(options.path);
-  TRY_ASSIGN(options.path, path_of(options.path, options.volume));
+  // A link may have taken the name of what was removed.
+  const LastLink last = options.recursive ? LastLink::follow : LastLink::keep;
+  TRY_ASSIGN(options.path, path_of(options.path, last, options));
   if (!options.to.empty()) {
-    TRY_ASSIGN(options.to, path_of(options.to, options.volume));
+    TRY_ASSIGN(options.to, path_of(options.to, last, options));
   }
+  if (!options.mounted) TRY(choose_mount_here(options));
   TRY_ASSIGN(const InodeId id, trash_id_of(options.id));
-  TRY_ASSIGN(const TrashAnswer answer, ask_trash(options, {.trash = {.restore = true,
-                                                                     .path = options.path,
-                                                                     .to = options.to,
-                                                                     .id = id,
-                                                                     .recursive = options.recursive}}));
+  TRY_ASSIGN(const TrashAnswer answer, ask_trash(console, options,
+                                                 {.trash = {.restore = true,
+                                                            .path = options.path,
+                                                            .to = options.to,
+                                                            .id = id,
+                                                            .recursive = options.recursive}}));
   for (const std::string& failure : answer.failures) fmt::print(stderr, "claudefs: {}\n", failure);
   if (!answer.failures.empty()) console.exit_code = kLeftWrong;
   std::fputs(answer.text.c_str(), stdout);
@@ -143,13 +159,13 @@ Result<void> restore_trash_here(Console& console, const Call& call) {
 
 // Without --volume the mount itself is asked, because the cluster file may be that of another cluster.
 Result<void> choose_volume_to_empty(TrashFlags& options) {
-  if (!options.path.empty()) options.asked = absolute_path(options.path);
-  const std::optional<MountedPath> mounted = path_in_mount(options.asked);
-  if (!options.path.empty() && (!mounted || mounted->mount_point != options.asked))
+  if (!options.volume.empty()) return choose_mount_here(options);
+  TRY_ASSIGN(options.mounted, PathLocator().locate(options.path));
+  const std::optional<MountedPath>& mounted = options.mounted;
+  if (!options.path.empty() && (!mounted || mounted->mount_point != mounted->local))
     return fail(
         Errc::invalid_argument,
         fmt::format("{} is not a ClaudeFS mount point; this empties a whole volume's trash", options.path));
-  if (!options.volume.empty()) return {};
   options.volume = mounted ? mounted->volume : meta::kDefaultVolumeName;
   options.only_through_mount =
       !options.path.empty() || options.file == kClusterFile || !may_read_cluster_file(options.file);
@@ -172,7 +188,7 @@ Result<void> empty_trash_here(Console& console, const Call& call) {
 
   constexpr double kMaxHours = 1e6;  // longer than any entry's age, and its milliseconds fit
   const u64 milliseconds = static_cast<u64>(std::min(options.older_than, kMaxHours) * 3'600'000);
-  TRY_ASSIGN(const TrashAnswer answer, ask_trash(options, {.empty_trash = milliseconds}));
+  TRY_ASSIGN(const TrashAnswer answer, ask_trash(console, options, {.empty_trash = milliseconds}));
   // A mount of an older release takes the question for `list`.
   if (!answer.text.starts_with("emptied"))
     return fail(Errc::unsupported,
@@ -183,14 +199,15 @@ Result<void> empty_trash_here(Console& console, const Call& call) {
 
 Reply list_trash(Context* context, Call) {
   const TrashQuestion question{.json = true};
-  const TrashAnswer answer = co_await answer_trash(*context->files, client::Caller(), question);
+  const TrashAnswer answer =
+      co_await answer_trash(*context->files, context->router, client::Caller(), question);
   co_return Json::parse(answer.text);
 }
 
 // By id, because JSON cannot carry a path that is not UTF-8.
 Reply restore_trash(Context* context, Call call) {
   const u64 id = co_await web::parse_number("'id'", *call.text("id"), UINT64_MAX, 16);
-  client::Trash trash(*context->files, client::Caller());
+  client::Trash trash(*context->files, context->router, client::Caller());
   co_await trash.load();
   const auto entry = std::ranges::find(trash.entries(), InodeId{id}, &client::Trashed::inode);
   if (entry == trash.entries().end()) co_return fail(Errc::not_found, "the trash has no entry with this id");
@@ -206,7 +223,7 @@ Reply restore_trash(Context* context, Call call) {
 Reply post_empty_trash(Context* context, Call call) {
   const u64 seconds = co_await parse_span("older_than", call.text("older_than").value_or("0m"));
   const TrashAnswer answer =
-      co_await empty_trash(context->env, *context->files, client::Caller(), 1000 * seconds);
+      co_await empty_trash(context->env, *context->files, context->router, client::Caller(), 1000 * seconds);
   co_return Json{{"message", answer.text.substr(0, answer.text.find('\n'))}};
 }
 

@@ -54,6 +54,12 @@ std::string search_csv(const std::vector<Column>& columns, const std::vector<sea
   return out;
 }
 
+Result<std::string> replace_prefix(const std::string& path, const std::string& from, const std::string& to) {
+  if (from.empty() || (path + "/").starts_with(from + "/")) return to + path.substr(from.size());
+  return fail(Errc::corrupt, fmt::format("the index returned {}, which is not below {}", printable_path(path),
+                                         printable_path(from)));
+}
+
 }  // namespace
 
 nlohmann::json search_row_json(const std::vector<Column>& columns, const search::Row& row) {
@@ -75,12 +81,17 @@ Result<void> SearchOutput::print(const search::ResultPage& page) {
   if (format == Format::json && is_first)
     out += fmt::format("{{\"age_seconds\": {}, \"rows\": [", page.age_ms / 1000);
   for (search::Row& row : rows) {
-    if (page.columns[0].name == "path" && row[0]) row[0]->insert(0, search::escape_invalid_utf8(prefix));
+    if (page.columns[0].name == "path" && row[0]) {
+      TRY_ASSIGN(row[0], replace_prefix(*row[0], search::escape_invalid_utf8(in_volume),
+                                        search::escape_invalid_utf8(prefix)));
+    }
     if (format == Format::json)
       out += (printed_rows == 0 ? "\n" : ",\n") + json_text(search_row_json(page.columns, row), -1);
-    if (format == Format::paths)
-      out += printable_path(prefix + search::blob_bytes(row.back().value_or(""))) + '\n';
-    if (format == Format::paths0) out += prefix + search::blob_bytes(row.back().value_or("")) + '\0';
+    if (format == Format::paths || format == Format::paths0) {
+      TRY_ASSIGN(const std::string path,
+                 replace_prefix(search::blob_bytes(row.back().value_or("")), in_volume, prefix));
+      out += format == Format::paths ? printable_path(path) + '\n' : path + '\0';
+    }
     ++printed_rows;
   }
   if (format == Format::json && page.end) out += "\n]}\n";

@@ -17,7 +17,7 @@ struct SearchOutput {
 
   Format format = Format::table;
   bool readable = false;  // the columns are ours, so tables may show sizes with units and users by name
-  std::string prefix;     // of paths
+  std::string in_volume, prefix;  // paths begin with the first, and are shown with the second in its place
   std::string title;
   u64 printed_rows = 0;
 };

@@ -54,9 +54,9 @@ std::string list_of(const client::Trash& trash, const TrashQuestion& question) {
 
 }  // namespace
 
-runtime::Task<Result<TrashAnswer>> answer_trash(client::FileSystem& files, client::Caller caller,
-                                                TrashQuestion question) {
-  client::Trash trash(files, std::move(caller));
+runtime::Task<Result<TrashAnswer>> answer_trash(client::FileSystem& files, cluster::Router& router,
+                                                client::Caller caller, TrashQuestion question) {
+  client::Trash trash(files, router, std::move(caller));
   co_await trash.load();
   if (!question.restore) co_return TrashAnswer{list_of(trash, question), {}};
   client::Restored done = co_await trash.restore(question.path, question.id, question.recursive, question.to);
@@ -65,11 +65,12 @@ runtime::Task<Result<TrashAnswer>> answer_trash(client::FileSystem& files, clien
 }
 
 runtime::Task<Result<TrashAnswer>> empty_trash(runtime::Env& env, client::FileSystem& files,
-                                               client::Caller caller, u64 older_than_ms) {
+                                               cluster::Router& router, client::Caller caller,
+                                               u64 older_than_ms) {
   // To empty everything, use the largest time stamp, because the shards' clocks may be ahead of ours.
   const meta::Hlc before =
       older_than_ms == 0 ? meta::Hlc{~u64{0}} : meta::hlc_before(meta::hlc_of(env.wall_now()), older_than_ms);
-  client::Trash trash(files, std::move(caller));
+  client::Trash trash(files, router, std::move(caller));
   const meta::EmptyTrashReply done = co_await trash.empty(before);
   co_return TrashAnswer{
       fmt::format("emptied {} files, {} in volume '{}'; their space is free within a minute\n", done.files,

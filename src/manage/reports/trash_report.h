@@ -25,11 +25,12 @@ struct TrashAnswer {
   std::vector<std::string> failures;  // what could not be restored
   static auto fields(auto& self) { return field_list(self.text, self.failures); }
 };
-runtime::Task<Result<TrashAnswer>> answer_trash(client::FileSystem& files, client::Caller caller,
-                                                TrashQuestion question);
+runtime::Task<Result<TrashAnswer>> answer_trash(client::FileSystem& files, cluster::Router& router,
+                                                client::Caller caller, TrashQuestion question);
 
 // Deletes the caller's entries that are at least so old; for root, everybody's.
 runtime::Task<Result<TrashAnswer>> empty_trash(runtime::Env& env, client::FileSystem& files,
-                                               client::Caller caller, u64 older_than_ms);
+                                               cluster::Router& router, client::Caller caller,
+                                               u64 older_than_ms);
 
 }  // namespace claudefs::manage

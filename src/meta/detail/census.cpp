@@ -7,8 +7,10 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/quota.h"
 #include "meta/detail/records.h"
+#include "meta/detail/removed_quotas.h"
 #include "meta/detail/volumes.h"
 #include "meta/history/versions.h"
+#include "meta/level.h"
 
 namespace claudefs::meta {
 namespace {
@@ -108,6 +110,24 @@ void count(const ReadContext& shard, Census& census, std::string_view key, std::
   }
 }
 
+std::optional<std::string> limit_without_directory(const std::vector<const ReadContext*>& shards,
+                                                   const std::map<InodeId, Inode>& inodes) {
+  std::optional<std::string> found;
+  const std::string limits = Key(Table::quota_limit).be16(static_cast<u16>(QuotaKind::directory)).take();
+  for (const ReadContext* shard : shards) {
+    if (level_of(*shard) < kRemovedQuotaLevel) return std::nullopt;
+    shard->scan(limits, limits, [&](std::string_view key, std::string_view) {
+      const QuotaSubject subject = subject_of_quota_key(key);
+      const auto directory = inodes.find(InodeId{subject.id});
+      if (has_limits(load_limit(*shard, subject).limits) &&
+          (directory == inodes.end() || directory->second.quota_directory != directory->first))
+        found = to_string(subject) + " was removed, and still has limits";
+      return true;
+    });
+  }
+  return found;
+}
+
 }  // namespace
 
 Census take_census(const ReadContext& shard) {
@@ -158,7 +178,7 @@ std::optional<std::string> misplaced_charge(const std::vector<const ReadContext*
                            name.name, id, inode.quota_directory, payer);
     }
   }
-  return std::nullopt;
+  return limit_without_directory(shards, inodes);
 }
 
 }  // namespace claudefs::meta

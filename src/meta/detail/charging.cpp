@@ -7,6 +7,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/detail/quota.h"
 #include "meta/level.h"
+#include "meta/removed_quotas.h"
 
 namespace claudefs::meta {
 
@@ -189,6 +190,13 @@ void tell_within(ApplyContext& context, const QuotaSubject& subject, InodeId wit
   const LimitSubject message{subject, limits.limits_bytes(), limits.limits_inodes(), context.hlc(), within,
                              true};
   for (u16 shard = 0; shard < context.shard_count(); ++shard) send(context, ShardId{shard}, message);
+}
+
+void tell_removed(ApplyContext& context, const Inode& directory) {
+  if (level_of(context) < kRemovedQuotaLevel || CFS_MUTANT(meta_quota_outlives_directory)) return;
+  const QuotaSubject subject{QuotaKind::directory, directory.volume, directory.id.value};
+  send(context, home_of(subject, context.shard_count()),
+       RetireQuota{subject, directory.born, context.now(), load_quota(context, subject).version, true});
 }
 
 }  // namespace claudefs::meta

@@ -32,4 +32,7 @@ void tell_within(ApplyContext& context, const QuotaSubject& subject, InodeId wit
 
 ChargingRecord load_charging(const ReadContext& context);
 
+// Tells the home of a removed quota directory. Every later count waits until it has heard.
+void tell_removed(ApplyContext& context, const Inode& directory);
+
 }  // namespace claudefs::meta

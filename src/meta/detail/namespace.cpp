@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "meta/detail/cache_index.h"
+#include "meta/detail/charging.h"
 #include "meta/detail/fragments.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/locks.h"
@@ -44,6 +45,7 @@ void store_inode(ApplyContext& context, const Inode& inode) {
 
 void remove_inode(ApplyContext& context, const Inode& inode) {
   charge(context, inode.id, charge_of(inode), Charge());
+  if (inode.quota_directory == inode.id) tell_removed(context, inode);
   context.remove(inode_key(inode.id));
   forget_pin(context, inode);
   forget_cached_file(context, inode);

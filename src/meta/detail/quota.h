@@ -42,6 +42,7 @@ void add_use(ApplyContext& context, Table table, const QuotaSubject& subject, co
 QuotaRecord load_quota(const ReadContext& context, const QuotaSubject& subject);
 // The record at the subject's home shard; empty if the subject has no limit.
 QuotaLimitRecord load_limit(const ReadContext& context, const QuotaSubject& subject);
+void store_limit(ApplyContext& context, const QuotaSubject& subject, const QuotaLimitRecord& record);
 void store_quota(ApplyContext& context, const QuotaSubject& subject, const QuotaRecord& record);
 // What the shard lacks to use `use` more, as far as the subject is limited.
 QuotaUse lack_of(const QuotaRecord& record, const QuotaUse& use);

@@ -6,23 +6,27 @@
 #include "meta/detail/pin.h"
 #include "meta/detail/records.h"
 #include "meta/level.h"
+#include "meta/xattr_limit.h"
 
 namespace claudefs::meta {
 namespace {
 
-constexpr std::size_t kXattrBytesKept = 256 << 10;  // of a directory, so that its row fits into an answer
+// Of a directory, so that its row fits into an answer.
+constexpr std::size_t kXattrBytesKept = 2 << 20, kXattrBytesKeptBelowLimitLevel = 256 << 10;
 
 std::vector<Xattr> xattrs_of(const ReadContext& context, const Inode& inode) {
   std::vector<Xattr> out;
   if (is_pinned(inode)) out.push_back({std::string(kPinXattr), Buffer::copy_of(kPinValue)});
+  const bool has_limit = level_of(context) >= kXattrLimitLevel;
+  const std::size_t most = has_limit ? kXattrBytesKept : kXattrBytesKeptBelowLimitLevel;
   std::size_t bytes = 0;
   const std::string prefix = xattrs_key(inode.id);
   context.scan(prefix, prefix, [&](std::string_view key, std::string_view value) {
     bytes += key.size() + value.size();
-    if (bytes <= kXattrBytesKept)
-      out.push_back({std::string(key.substr(prefix.size())), Buffer::copy_of(value)});
+    if (bytes <= most) out.push_back({std::string(key.substr(prefix.size())), Buffer::copy_of(value)});
     return true;
   });
+  if (bytes > most && has_limit) out.emplace_back();  // an empty name says that some are missing
   return out;
 }
 

@@ -14,15 +14,6 @@ namespace {
 
 constexpr QuotaUse kGrantMost{1 << 30, 65536};  // in addition to what is asked for
 
-void store_limit(ApplyContext& context, const QuotaSubject& subject, const QuotaLimitRecord& record) {
-  std::string key = quota_key(Table::quota_limit, subject);
-  const bool limited = record.limits.limits_bytes() || record.limits.limits_inodes();
-  if (limited || !record.granted.is_nothing())
-    context.store(std::move(key), record);
-  else
-    context.remove(std::move(key));
-}
-
 struct Limit {
   i64 value = 0;  // 0: none
   bool is_soft = false;
@@ -52,6 +43,15 @@ std::string text_of(const ReadContext& context, const QuotaSubject& subject, con
 
 QuotaLimitRecord load_limit(const ReadContext& context, const QuotaSubject& subject) {
   return context.load<QuotaLimitRecord>(quota_key(Table::quota_limit, subject)).value_or(QuotaLimitRecord{});
+}
+
+void store_limit(ApplyContext& context, const QuotaSubject& subject, const QuotaLimitRecord& record) {
+  std::string key = quota_key(Table::quota_limit, subject);
+  const bool limited = record.limits.limits_bytes() || record.limits.limits_inodes();
+  if (limited || !record.granted.is_nothing())
+    context.store(std::move(key), record);
+  else
+    context.remove(std::move(key));
 }
 
 QuotaUse excess_of(const ReadContext& home, const QuotaSubject& subject, const QuotaUse& need, Hlc now) {

@@ -9,8 +9,10 @@
 #include "meta/level.h"
 #include "meta/ops/ops.h"
 #include "meta/ops/preconditions.h"
+#include "meta/ops/propose_if_known.h"
 #include "meta/retention/requests.h"
 #include "meta/service/namespace_service.h"
+#include "meta/xattr_limit.h"
 
 namespace claudefs::meta {
 namespace {
@@ -32,6 +34,33 @@ std::vector<std::string> names_of(const ReadContext& context, InodeId inode) {
     return true;
   });
   return names;
+}
+
+// Whether the change makes the attributes of its class grow beyond their limit.
+bool exceeds_xattr_limit(const ReadContext& context, const SetXattr& op,
+                         const std::optional<std::string>& old_value) {
+  if (old_value && op.value.size() <= old_value->size()) return false;
+  const bool is_of_user = op.name.starts_with("user.");
+  std::size_t bytes = op.name.size() + op.value.size();
+  const std::string prefix = xattrs_key(op.inode);
+  context.scan(prefix, prefix, [&](std::string_view key, std::string_view value) {
+    const std::string_view name = key.substr(prefix.size());
+    if (name != op.name && !is_acl_name(name) && name.starts_with("user.") == is_of_user)
+      bytes += name.size() + value.size();
+    return bytes <= kXattrBytesMax;
+  });
+  return bytes > kXattrBytesMax;
+}
+
+Result<void> check_xattr_limit(const ApplyContext& context, const SetXattr& op,
+                               const std::optional<std::string>& old_value) {
+  const bool is_at_client = !context.keeps_accounts();
+  // A step that its caller was told of must not fail, so clients leave this decision to the shard.
+  if (context.is_answered() || (!is_at_client && level_of(context) < kXattrLimitLevel)) return {};
+  if (!exceeds_xattr_limit(context, op, old_value)) return {};
+  if (is_at_client) return fail(Errc::cross_device, "only the shard knows whether the limit applies");
+  return fail(Errc::no_space,
+              fmt::format("its extended attributes would exceed {} KiB; remove some", kXattrBytesMax >> 10));
 }
 
 Result<Inode> load_to_change(ApplyContext& context, InodeId id) {
@@ -127,7 +156,7 @@ Result<ListXattrsReply> read_xattr_names(const ReadContext& context, const ListX
   return reply;
 }
 
-Result<Nothing> apply_set_xattr(ApplyContext& context, const SetXattr& op) {
+Result<Nothing> store_xattr(ApplyContext& context, const SetXattr& op, bool is_limited) {
   TRY(check_xattr_name(op.name));
   if (op.value.size() > kValueMax) return fail(Errc::too_big);
   TRY_ASSIGN(Inode inode, load_to_change(context, op.inode));
@@ -144,7 +173,7 @@ Result<Nothing> apply_set_xattr(ApplyContext& context, const SetXattr& op) {
   const std::string key = xattr_key(op.inode, op.name);
   if (op.if_value && op.if_value->text() != context.get(key).value_or("") && checks_preconditions(context))
     return unmet_precondition();
-  const bool there = context.get(key).has_value();
+  const std::optional<std::string> there = context.get(key);
   if (there && op.mode == XattrMode::create) return fail(Errc::exists);
   if (!there && op.mode == XattrMode::replace) return fail(Errc::no_data);
   if (!there) {
@@ -153,10 +182,19 @@ Result<Nothing> apply_set_xattr(ApplyContext& context, const SetXattr& op) {
     if (bytes > kListMax)
       return fail(Errc::no_space, "the names of its extended attributes would exceed 64 KiB");
   }
+  if (is_limited) TRY(check_xattr_limit(context, op, there));
   context.put(key, std::string(op.value.text()));
   inode.flags |= flag_of(op.name);
   store_inode(context, inode);
   return Nothing{};
+}
+
+Result<Nothing> apply_set_xattr(ApplyContext& context, const SetXattr& op) {
+  return store_xattr(context, op, true);
+}
+
+Result<Nothing> apply_restore_xattr(ApplyContext& context, const RestoreXattr& op) {
+  return store_xattr(context, op, false);
 }
 
 Result<Nothing> apply_remove_xattr(ApplyContext& context, const RemoveXattr& op) {
@@ -225,6 +263,8 @@ void register_xattrs(OperationTable& table) {
   table.query<GetXattr>(read_xattr, claims_xattrs);  // an access list shows the mode
   table.query<ListXattrs>(read_xattr_names, claims_xattrs);
   table.command<SetXattr>(apply_set_xattr, claims_change<&SetXattr::inode>, {.procedure = run_set_xattr});
+  table.command<RestoreXattr>(apply_restore_xattr, claims_change<&RestoreXattr::inode>,
+                              {.procedure = propose_if_known<RestoreXattr, kXattrLimitLevel>});
   table.command<RemoveXattr>(apply_remove_xattr, claims_change<&RemoveXattr::inode>,
                              {.procedure = run_remove_xattr});
 }

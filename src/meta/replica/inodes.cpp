@@ -11,6 +11,7 @@
 #include "meta/service/namespace_service.h"
 #include "meta/session_volume.h"
 #include "meta/steps.h"
+#include "meta/xattr_limit.h"
 
 namespace claudefs::meta {
 namespace replica {
@@ -138,7 +139,7 @@ Result<Inode> write_inode(ApplyContext& context, const InodeWrite& write) {
   if (!is_new) TRY(run_nested(context, attributes));
   for (const auto& [name, value] : write.xattrs)
     if (value)
-      TRY(run_nested(context, SetXattr{before.id, name, Buffer::copy_of(*value)}));
+      TRY(run_nested(context, RestoreXattr{{before.id, name, Buffer::copy_of(*value)}}));
     else if (context.get(xattr_key(before.id, name)))
       TRY(run_nested(context, RemoveXattr{before.id, name}));
   // Where a merged mode and ACL disagree, the mode wins at every site.

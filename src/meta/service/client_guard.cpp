@@ -9,6 +9,7 @@
 #include "meta/lease_operations.h"
 #include "meta/nfs_locks.h"
 #include "meta/quota.h"
+#include "meta/removed_quotas.h"
 #include "meta/replica.h"
 #include "meta/retention.h"
 #include "meta/rights.h"
@@ -83,6 +84,17 @@ Result<void> check_quota_subject(const Rights& rights, const cluster::ShardReque
   return fail(Errc::access_denied, fmt::format("client {} may see only its volumes' quotas", rights.name));
 }
 
+// It comes without a session, so nothing else holds it to the client's users and volumes.
+Result<void> confine_quota_restore(const Rights& rights, cluster::ShardRequest& request) {
+  TRY_ASSIGN(RestoreQuota op, wire::decode<RestoreQuota>(request.body));
+  if (!rights.may_mount(op.original.volume))
+    return fail(Errc::access_denied, fmt::format("client {} may not use this volume", rights.name));
+  if (rights.squash_root) squash(op.caller);
+  if (!rights.may_speak_for(op.caller.uid)) op.caller = Caller{kNobody, kNobody, {}};
+  request.body = wire::encode(op);
+  return {};
+}
+
 // These name no inode, so nothing else holds them to the client's users and volumes.
 template <class Op>
 Result<void> confine_trash(const Rights& rights, cluster::ShardRequest& request) {
@@ -126,6 +138,7 @@ Result<void> check_rights(const net::Subject& from, const OperationTable& table,
     return fail(Errc::read_only, fmt::format("client {} may only read", rights.name));
   if (request.kind == OpenSession::kKind) return open_within(rights, request);
   if (request.kind == ReadQueue::kKind) return check_queue_read(rights, request);
+  if (request.kind == RestoreQuota::kKind) return confine_quota_restore(rights, request);
   if (request.kind == ListVolumes::kKind && !rights.volumes.empty())
     return fail(Errc::access_denied,
                 fmt::format("client {} may not see which volumes there are", rights.name));
@@ -174,12 +187,12 @@ void open_to_clients(OperationTable& table) {
        AcquireLease::kKind, QuotaState::kKind, GetFiles::kKind, CheckShare::kKind});
   table.open_to_clients(
       ClientUse::change,
-      {Create::kKind,          CreateUnnamed::kKind,  MakeDirectory::kKind, Unlink::kKind,
-       RemoveDirectory::kKind, Rename::kKind,         Link::kKind,          SetAttributes::kKind,
-       SetXattr::kKind,        RemoveXattr::kKind,    TimedWrite::kKind,    ApplySteps::kKind,
-       GrantInodes::kKind,     AcquireFree::kKind,    AcquireRanges::kKind, ReserveQuota::kKind,
-       TakeAllowance::kKind,   ListTrash::kKind,      EmptyTrash::kKind,    RestoreFile::kKind,
-       ShareDirectory::kKind,  CommitShownTime::kKind});
+      {Create::kKind,          CreateUnnamed::kKind,   MakeDirectory::kKind, Unlink::kKind,
+       RemoveDirectory::kKind, Rename::kKind,          Link::kKind,          SetAttributes::kKind,
+       SetXattr::kKind,        RemoveXattr::kKind,     TimedWrite::kKind,    ApplySteps::kKind,
+       GrantInodes::kKind,     AcquireFree::kKind,     AcquireRanges::kKind, ReserveQuota::kKind,
+       TakeAllowance::kKind,   ListTrash::kKind,       EmptyTrash::kKind,    RestoreFile::kKind,
+       ShareDirectory::kKind,  CommitShownTime::kKind, RestoreQuota::kKind});
 }
 
 }  // namespace claudefs::meta

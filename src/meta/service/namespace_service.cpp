@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "meta/detail/namespace.h"
+#include "meta/detail/removed_quotas.h"
 #include "meta/detail/volumes.h"
 #include "meta/exports.h"
 #include "meta/feed/tasks.h"
@@ -71,7 +72,7 @@ void background(ShardService& service, const std::shared_ptr<T>& own,
 }  // namespace
 
 void register_namespace(ShardService& service, TrashPolicy trash, SplitPolicy split) {
-  const auto own = std::make_shared<NamespaceService>(service, std::move(trash));
+  const auto own = std::make_shared<NamespaceService>(service, trash);
   service.set_namespace(own);
   service.add_alert_source([&service](std::vector<cluster::Alert>& alerts) {
     if (service.leads(ShardId{0})) add_export_alerts(service.machine(ShardId{0})->reader(), alerts);
@@ -92,6 +93,8 @@ void register_namespace(ShardService& service, TrashPolicy trash, SplitPolicy sp
   const std::shared_ptr<QuotaService> quota(own, &own->quota());
   background(service, quota, &QuotaService::watch_soft_limits);
   background(service, quota, &QuotaService::go_on_charging);
+  service.add_leader_task(
+      [own, trash](ShardId shard, Term) { return clean_up_removed_quotas(&own->service(), shard, trash); });
 
   service.add_leader_task([own](ShardId shard, Term term) { return own->stubs().flatten(shard, term); });
   const auto batches =

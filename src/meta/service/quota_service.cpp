@@ -6,6 +6,7 @@
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/quota.h"
+#include "meta/detail/removed_quotas.h"
 #include "meta/ops/ops.h"
 #include "meta/service/trash_eviction.h"
 #include "meta/tenants.h"
@@ -88,6 +89,7 @@ Task<Result<void>> QuotaService::begin_to_count(ShardId home, QuotaSubject subje
     co_return fail(Errc::not_directory, "only directories have quotas");
   const InodeId within = reply.inode.quota_directory;
   if (within == directory) co_return Result<void>();
+  co_await retire_stale_quota(&service_, home, subject, within);
   const RecordQuota::Reply done =
       co_await service_.propose_op(home, RecordQuota(subject, QuotaLimits(), within));
   const std::vector<ShardId> unheard = co_await await_heard(subject, within != InodeId(), done.version);
@@ -167,6 +169,8 @@ Task<Result<Buffer>> QuotaService::set_quota(Asked<SetQuota> asked) {
   }
   const RecordQuota::Reply done =
       co_await service_.propose_op(asked.shard, RecordQuota(op.subject, op.limits, InodeId()));
+  if (op.subject.kind == QuotaKind::directory && limited)  // it may have been removed since its count
+    co_await retire_stale_quota(&service_, asked.shard, op.subject);
   SetQuotaReply reply;
   reply.unheard = co_await await_heard(op.subject, limited, done.version);
   // Take back what was granted under the old limits.

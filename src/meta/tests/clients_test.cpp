@@ -109,6 +109,19 @@ class Guard : public ::testing::Test {
   OperationTable table;
 };
 
+TEST_F(Guard, clients_restore_quotas_only_in_their_volumes_and_as_their_users) {
+  const Rights rights{
+      .name = "a", .volumes = {VolumeId{3}}, .read_only = false, .squash_root = true, .uids = {}};
+  EXPECT_FALSE(check(rights, {}, RestoreQuota{{QuotaKind::directory, VolumeId{4}, 9}}));
+  cluster::ShardRequest request{ShardId{0},
+                                RestoreQuota::kKind,
+                                {},
+                                wire::encode(RestoreQuota{{QuotaKind::directory, VolumeId{3}, 9}})};
+  ASSERT_TRUE(check_rights(client(rights), table, request));
+  EXPECT_EQ(wire::decode<RestoreQuota>(request.body)->caller.uid, kNobody);
+  EXPECT_EQ(table.use_by_clients(RestoreXattr::kKind), ClientUse::nothing);
+}
+
 // What is new is closed to clients until somebody opens it.
 TEST_F(Guard, clients_do_not_administer) {
   const Rights all{.name = "a", .volumes = {}, .read_only = false, .squash_root = false, .uids = {}};

@@ -16,6 +16,7 @@
 #include "meta/detail/change_log.h"
 #include "meta/detail/lock_table.h"
 #include "meta/detail/records.h"
+#include "meta/detail/removed_quotas.h"
 #include "meta/detail/suspension.h"
 #include "meta/detail/unknown.h"
 #include "meta/exports.h"
@@ -57,6 +58,7 @@
 #include "meta/timed_write.h"
 #include "meta/volume_policies.h"
 #include "meta/volumes.h"
+#include "meta/xattr_limit.h"
 
 // clang-format off
 #define CFS_META_ROWS(X) \
@@ -68,7 +70,7 @@
   X(CachePolicy) X(CachedFile) X(CacheUsage) \
   X(Inode) X(Dentry) X(Extent) X(Volume) X(Redundancy) X(TierPolicy) X(cluster::NodeMap) X(AppliedRecord) X(HlcRecord) X(NumberRecord) X(SessionRecord) \
   X(FileLocksRecord) X(LockTable) X(DomainKeyRecord) X(InlineRecord) X(OrphanRecord) X(TrashRecord) X(QuotaRecord) \
-  X(QuotaLimitRecord) X(ReserveRecord) X(LimitedRecord) X(UnchargedRecord) X(ChargingRecord) \
+  X(QuotaLimitRecord) X(ReserveRecord) X(LimitedRecord) X(UnchargedRecord) X(ChargingRecord) X(RemovedQuotaRecord) \
   X(SuspensionRecord) X(ChangeLogHead) X(LastLockRecord) X(RecoveryDirectoryRecord) \
   X(RecountRecord) X(FragmentRecord) X(DecisionRecord) X(TokenRecord) X(EnrolledClient) X(Tier) X(Exports) X(CommandEntry) X(ProposedCommand) X(Outcome) X(QuotaNeeds)
 
@@ -104,6 +106,7 @@
   X(ReadCacheUsage) X(CacheUsageChanged) X(TrimCache) X(EvictFiles) X(EvictName) \
   X(SetTierPolicy) X(ReadTierPolicies) X(TellTierPolicy) X(SetRedundancy) X(ReadRedundancy) X(TellRedundancy) X(WantChunks) X(ListQuota) X(RecountQuota) X(SetQuota) \
   X(QuotaState) X(ListLimits) X(ReserveQuota) X(TakeAllowance) X(ListTrash) X(EmptyTrash) X(ExpireTrash) X(FindEvictableTrash) X(EvictTrash) X(RestoreFile) \
+  X(RetireQuota) X(ForgetRemovedQuota) X(RestoreQuota) X(RestoreXattr) \
   X(SuspendSession) X(ResumeSession) X(RequireName) X(RequireFile) X(MakeRecoveryDirectory) \
   X(CountDeletedBytes) X(RepackRegions) X(LogChanges) X(DetachSession) X(RoutedKeepAlive) \
   X(AuditInodes) X(AuditDentries) X(AuditExtents) X(AuditPending) X(RepairInode) X(RepairDentry) \

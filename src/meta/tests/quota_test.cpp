@@ -14,10 +14,13 @@
 #include "meta/commands.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
+#include "meta/detail/removed_quotas.h"
 #include "meta/level.h"
 #include "meta/quota_directory.h"
+#include "meta/snapshots.h"
 #include "meta/steps.h"
 #include "meta/tests/cluster.h"
+#include "meta/xattr_limit.h"
 
 namespace claudefs::meta::testing {
 namespace quota_test {
@@ -576,6 +579,90 @@ TEST(QuotaDirectories, count_what_is_there_already) {
   const auto counted = world.cluster.call(home_of(world.of(outer), 4), CountDirectory{world.of(outer)});
   EXPECT_TRUE(counted->done);
   EXPECT_EQ(counted->linked, 1u);
+}
+
+struct RemovedQuotas : ::testing::Test {
+  void reach_level() {
+    ASSERT_TRUE(world.cluster.call(ShardId{0}, SetLevel{kRemovedQuotaLevel}));
+    world.cluster.run_for(30s);
+  }
+  Inode limited(InodeId parent, const std::string& name, i64 inodes) {
+    const InodeId id = world.directory(parent, name);
+    EXPECT_EQ(world.set(hard(0, inodes), world.of(id)), Errc::ok);
+    return world.cluster.call(id.shard(), GetAttributes{id})->inode;
+  }
+  void remove(InodeId parent, const std::string& name) {
+    ASSERT_TRUE(world.cluster.call(parent.shard(), RemoveDirectory{parent, name}));
+  }
+  // Returns the limit on inodes that a new directory gets from `original`.
+  Result<i64> restored(const Inode& original, Caller caller = {}) {
+    const InodeId id = world.directory(kRootInode, fmt::format("restored{}", ++world.count));
+    const RestoreQuota op{world.of(original.id), original.born, id, std::move(caller)};
+    for (;;) {
+      TRY_ASSIGN(const RestoreQuota::Reply reply, world.cluster.call(home_of(op.original, 4), op));
+      if (reply.done) return world.state(id).limits.hard.inodes;
+    }
+  }
+  Tree world{31};
+};
+
+TEST_F(RemovedQuotas, end_with_their_directory_and_pass_to_no_other_with_its_id) {
+  reach_level();
+  const Inode outer = limited(kRootInode, "outer", 20), first = limited(outer.id, "inner", 7);
+  remove(outer.id, "inner");
+  remove(kRootInode, "outer");
+  world.cluster.run_for(1s);
+  ASSERT_EQ(world.misplaced(), "");
+  const Inode second = limited(world.directory(kRootInode, "outer"), "inner", 9);
+  ASSERT_EQ(second.id, first.id);
+  EXPECT_EQ(world.state(second.id).within, InodeId{});
+  remove(outer.id, "inner");
+  const Inode third = limited(outer.id, "inner", 11);
+  EXPECT_EQ(restored(first).value(), 7);
+  EXPECT_EQ(restored(second).value(), 9);
+  EXPECT_EQ(restored(third).value(), 11);
+  EXPECT_EQ(restored(world.cluster.call(outer.id.shard(), GetAttributes{outer.id})->inode).value(), 0);
+  EXPECT_EQ(code_of(restored(first, kSeven)), Errc::not_permitted);
+  world.cluster.run_for(5s);
+  world.expect_balanced();
+}
+
+TEST_F(RemovedQuotas, of_a_lower_level_are_found_and_expire) {
+  const Inode old = limited(kRootInode, "old", 7);
+  remove(kRootInode, "old");
+  EXPECT_EQ(code_of(restored(old)), Errc::unsupported);
+  reach_level();
+  EXPECT_EQ(world.misplaced(), "");
+  EXPECT_EQ(restored(old).value(), 7);
+  world.cluster.run_for(2h + 1min);
+  EXPECT_EQ(restored(old).value(), 0);
+}
+
+TEST_F(RemovedQuotas, stay_for_a_snapshot_that_has_the_directory) {
+  reach_level();
+  const Inode old = limited(kRootInode, "old", 7);
+  ASSERT_TRUE(world.cluster.call(ShardId{0}, CreateSnapshot{kDefaultVolume, "kept"}));
+  world.cluster.run_for(30s);
+  remove(kRootInode, "old");
+  world.cluster.run_for(2h + 1min);
+  EXPECT_EQ(restored(old).value(), 7);
+}
+
+TEST(XattrLimit, binds_from_its_level_on_and_spares_what_is_there) {
+  OneShard shard;
+  const InodeId file = shard.run(Create{kRootInode, "f"})->inode.id;
+  const auto set = [&](int number, std::size_t bytes) {
+    return SetXattr{file, fmt::format("user.{}", number), Buffer::zeros(bytes)};
+  };
+  for (int i = 0; i < 8; ++i) ASSERT_TRUE(shard.run(set(i, 60'000)));
+  ASSERT_TRUE(shard.run(SetLevel{kXattrLimitLevel}));
+  EXPECT_EQ(code_of(shard.run(set(8, 1))), Errc::no_space);
+  EXPECT_EQ(code_of(shard.run(set(0, 60'001))), Errc::no_space);
+  EXPECT_TRUE(shard.run(set(0, 60'000)));
+  EXPECT_TRUE(shard.run(SetXattr{file, "trusted.record", Buffer::zeros(60'000)}));
+  EXPECT_TRUE(shard.run(RestoreXattr{set(8, 60'000)}));
+  for (int i = 0; i < 6; ++i) ASSERT_TRUE(shard.run(RemoveXattr{file, fmt::format("user.{}", i)}));
+  EXPECT_TRUE(shard.run(set(0, 60'000)));
 }
 
 // One of several workers that create, move and remove names at the same time. One operation in twenty sets a

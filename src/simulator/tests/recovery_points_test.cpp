@@ -6,6 +6,7 @@
 #include "meta/quota.h"
 #include "meta/snapshot_space.h"
 #include "meta/tenants.h"
+#include "meta/xattr_limit.h"
 #include "simulator/lost_cluster.h"
 #include "simulator/site_users.h"
 #include "simulator/tests/file_rig.h"
@@ -267,9 +268,12 @@ TEST_F(RecoveryPoints, have_what_replication_refuses_and_count_towards_no_quota)
   sites.world().run_for(2min);  // a new limit has a grace period
   write(a, "large", noise("large", 1_MiB));
   write(a, "attributes", "x");
-  for (int i = 0; i < 34; ++i)
-    ASSERT_TRUE(a.run(a.files().set_xattr(inode(a, "attributes"), "user." + std::to_string(i),
-                                          Buffer::zeros(64_KiB), meta::XattrMode::set)));
+  ASSERT_TRUE(a.run(a.files().sync_all()));
+  for (int i = 0; i < 34; ++i) {  // as a release without the limit could store
+    const meta::RestoreXattr xattr{
+        {inode(a, "attributes"), "user." + std::to_string(i), Buffer::zeros(64_KiB)}};
+    ASSERT_TRUE(a.run(a.admin->router.call(xattr.inode.shard(), xattr)));
+  }
   pair();
   expect_equal_point();
   ASSERT_TRUE(a.run(a.files().remove_xattr(inode(a, "attributes"), "user.5")));

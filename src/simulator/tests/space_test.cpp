@@ -135,7 +135,7 @@ struct Space : ::testing::Test {
     return read && Buffer::join(read->pieces).text() == content_of(name).text();
   }
   Names trash_of(const Caller& caller) {
-    client::Trash trash(files(), caller);
+    client::Trash trash(files(), machines.back().mount->router(), caller);
     EXPECT_TRUE(run(trash.load()));
     Names out;
     for (const client::Trashed& entry : trash.entries()) out.push_back(entry.path);
@@ -369,7 +369,7 @@ TEST_F(Space, a_restricted_client_lists_and_empties_only_the_trash_of_its_users)
   EXPECT_EQ(trash_of(kBob), Names());
   EXPECT_EQ(trash_of(kAlice), Names{"/alice"});
   for (const Caller& caller : {Caller(), kBob, kAlice}) {
-    client::Trash trash(files(), caller);
+    client::Trash trash(files(), machines.back().mount->router(), caller);
     EXPECT_TRUE(run(trash.empty(meta::Hlc{~u64{0}})));
   }
   add_mount();

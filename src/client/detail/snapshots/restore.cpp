@@ -1,8 +1,11 @@
 // Restores a tree by ordinary operations, so leases, quotas and the trash apply. Files share their chunks
 // with the snapshot, and each appears under its name only when it is complete.
+#include <ranges>
+
+#include "client/detail/restore/attributes.h"
+#include "client/detail/restore/obstacles.h"
 #include "client/detail/snapshots/admin.h"
 #include "client/detail/snapshots/same_file.h"
-#include "meta/acl.h"
 #include "meta/s3_state.h"
 #include "runtime/scope.h"
 
@@ -20,33 +23,31 @@ class Restorer {
     Inode saved;   // in the snapshot of the state before
     Inode live;
     bool is_equal = false;  // `wanted` is a file of a recovery point, and `live` equals it
+    bool is_new = false;    // `live` is a directory that this pass has made
   };
 
   Restorer(const SnapshotAdmin& admin, SnapshotRestored& report)
-      : admin_(admin), files_(admin.files), report_(report), linking_(admin.env.executor()) {}
+      : admin_(admin),
+        files_(admin.files),
+        attributes_{admin.files, admin.router, {}},
+        report_(report),
+        linking_(admin.env.executor()) {}
 
-  // The directories above `path` are made if they are missing, and otherwise stay as they are. All removals
-  // come first, because the restored files may need their quota.
+  // The directories above `path` are made if they are missing, and otherwise stay as they are.
   Task<Result<void>> run(Place at, std::string path) {
-    for (std::size_t slash = 0; (slash = path.find('/')) != path.npos; path.erase(0, slash + 1)) {
-      const std::string name = path.substr(0, slash);
-      Place next = co_await descend(at, name);
-      if (!exists(next.live)) {
-        next.live = co_await files_.make_directory(node_like(next.wanted, at.live.id, name));
-        co_await copy_attributes(next.wanted, next.live.id);
-      }
-      if (!is_directory(next.live))
-        co_return fail(Errc::not_directory,
-                       fmt::format("/{} is no longer a directory; restore that path", next.path));
-      at = std::move(next);
-    }
-    for (const Pass pass : kPasses) {
-      pass_ = pass;
-      if (path.empty())
-        co_await restore_directory(at);
-      else
-        co_await visit(&at, path);
-    }
+    for (std::size_t slash = 0; (slash = path.find('/')) != path.npos; path.erase(0, slash + 1))
+      at = co_await enter(at, path.substr(0, slash));
+    co_await run_passes(at, path);
+    if (short_of_quota_.empty() || stopped_) co_return Result<void>();
+    // A file and its copy did not both fit. If the result does, such files are removed before they are
+    // copied.
+    co_await files_.flush_all();
+    const Place top = path.empty() ? at : co_await descend(at, path);
+    const Result<void> fits =
+        co_await check_restorable(&admin_, top.path, top.wanted, top.live, at.live.quota_directory).result();
+    is_retry_ = fits.has_value();
+    if (is_retry_) co_return co_await run_passes(at, path).result();
+    for (const std::string& each : short_of_quota_) note_failure(each, fits.error());
     co_return Result<void>();
   }
 
@@ -69,10 +70,59 @@ class Restorer {
   }
 
   Task<Result<Inode>> child(Inode directory, std::string name) {
-    if (!is_directory(directory)) co_return Inode();
-    Result<Inode> found = co_await files_.lookup(directory.id, std::move(name)).result();
-    const bool is_hidden = found && is_in_snapshot(found->id) && !is_in_snapshot(directory.id);
-    co_return is_hidden || (!found && found.error().code == Errc::not_found) ? Inode() : found;
+    return find_child(&files_, std::move(directory), std::move(name));
+  }
+
+  // All removals come first, because the restored files may need their quota.
+  Task<Result<void>> run_passes(Place at, std::string name) {
+    for (const Pass pass : kPasses) {
+      pass_ = pass;
+      if (name.empty())
+        co_await restore_directory(at);
+      else
+        co_await visit(&at, name);
+    }
+    co_return Result<void>();
+  }
+
+  // A directory above what is restored.
+  Task<Result<Place>> enter(Place parent, std::string name) {
+    Place place = co_await descend(parent, name);
+    if (!exists(place.live)) {
+      place.live = co_await make_directory(place.wanted, parent.live.id, name);
+      if (const Result<void> done = co_await finish_directory(place).result(); !done)
+        note_failure(place.path, done.error());
+      place.live = co_await files_.get_attributes(place.live.id);
+    } else if (!is_directory(place.live)) {
+      co_return fail(Errc::not_directory,
+                     fmt::format("/{} is no longer a directory; restore that path", place.path));
+    } else if (is_another_directory(place)) {
+      const AllAttributes now = co_await read_all_attributes(&files_, place.live);
+      if (!admits_no_others(now, co_await read_all_attributes(&files_, place.wanted)))
+        co_return fail(Errc::not_permitted,
+                       fmt::format("/{} is another directory now, which is open to more users; restore that "
+                                   "path, or give it its old permissions",
+                                   place.path));
+    }
+    co_return place;
+  }
+
+  // The ids in a recovery point are those of another site, so they do not tell.
+  bool is_another_directory(const Place& place) {
+    return !is_of_recovery_point(place.wanted) &&
+           (original(place.wanted) != place.live.id || place.wanted.born != place.live.born);
+  }
+
+  bool is_due(const Place& parent, const std::string& name) const {
+    if (!is_retry_ || parent.is_new) return true;
+    const std::string path = join_volume_path(parent.path, name);
+    const auto below = short_of_quota_.lower_bound(path + "/");
+    return short_of_quota_.contains(path) || (below != short_of_quota_.end() && is_at_or_below(*below, path));
+  }
+
+  void note_failure(const std::string& path, const Error& error) {
+    if (report_.failed++ < kMaxFailuresListed)
+      report_.failures.push_back(fmt::format("/{}: {}", path, error.to_string()));
   }
 
   Task<Result<Place>> descend(const Place& parent, std::string name) {
@@ -101,9 +151,10 @@ class Restorer {
     if (done) co_return;
     stopped_ = done.error().code == Errc::timed_out;    // each further file would wait as long
     if (pass_ == Pass::remove && !stopped_) co_return;  // the next pass tries again
-    if (report_.failed++ < kMaxFailuresListed)
-      report_.failures.push_back(
-          fmt::format("/{}: {}", join_volume_path(parent->path, name), done.error().to_string()));
+    if (done.error().code == Errc::quota_exceeded && !is_retry_)
+      short_of_quota_.insert(join_volume_path(parent->path, name));
+    else
+      note_failure(join_volume_path(parent->path, name), done.error());
   }
 
   // Nothing may be replaced that the snapshot of the state before does not have.
@@ -129,11 +180,16 @@ class Restorer {
       place.live = {};
     }
     if (pass_ == Pass::remove) {
-      if (is_directory(place.live)) co_await restore_directory(std::move(place));
+      if (is_directory(place.live)) {
+        co_await restore_directory(std::move(place));
+      } else if (is_retry_ && exists(place.live)) {
+        co_await check_saved(*parent, place, name);
+        co_await files_.unlink(directory, name, Caller());
+      }
     } else if (is_directory(place.wanted)) {
-      ++(exists(place.live) ? report_.unchanged : report_.restored);
-      if (!exists(place.live))
-        place.live = co_await files_.make_directory(node_like(place.wanted, directory, name));
+      place.is_new = !exists(place.live);
+      if (place.is_new) place.live = co_await make_directory(place.wanted, directory, name);
+      if (place.is_new || !is_retry_) ++(place.is_new ? report_.restored : report_.unchanged);
       co_await restore_directory(std::move(place));
     } else if (exists(place.wanted)) {
       co_await restore_file(*parent, place, name);
@@ -164,17 +220,53 @@ class Restorer {
         }
         cookie = page.entries.back().cookie;
       }
-    std::erase_if(names, [&](const auto& each) { return !each.second && wanted_names.contains(each.first); });
+    std::erase_if(names, [&](const auto& each) {
+      return is_retry_ ? !is_due(place, each.first) : !each.second && wanted_names.contains(each.first);
+    });
+    const bool sets_attributes = pass_ == Pass::restore && is_directory(place.wanted) &&
+                                 !meta::is_settled_s3_state(place.path, place.wanted, place.live);
+    if (sets_attributes && !place.is_new) co_await restrict_directory(place);
     std::vector<Task<void>> batch;
     for (const auto& [name, is_tree] : names) {
       batch.push_back(visit(&place, name));
       if (is_tree || batch.size() == kConcurrentFiles || name == names.rbegin()->first)
         co_await runtime::join_all(admin_.env.executor(), std::exchange(batch, std::vector<Task<void>>()));
     }
-    if (pass_ == Pass::restore && is_directory(place.wanted) && !stopped_ &&
-        !meta::is_settled_s3_state(place.path, place.wanted, place.live))
-      co_await copy_attributes(place.wanted, place.live.id);
+    if (sets_attributes && !stopped_) co_await finish_directory(place);
     co_return Result<void>();
+  }
+
+  Task<Result<Inode>> make_directory(Inode wanted, InodeId parent, std::string name) {
+    const Inode made = co_await files_.make_directory(node_like(wanted, parent, std::move(name)));
+    ++report_.made_directories;
+    co_return made;
+  }
+
+  // While it has old and new files, it admits only those whom both its old and its new permissions admit.
+  Task<Result<void>> restrict_directory(Place place) {
+    const Inode &wanted = place.wanted, &live = place.live;
+    bool has_same_users = wanted.uid == live.uid && wanted.gid == live.gid;
+    if (has_same_users && ((wanted.flags | live.flags) & meta::kHasAccessAcl) != 0) {
+      const AllAttributes now = co_await read_all_attributes(&files_, live);
+      has_same_users = has_same_access_list(now, co_await read_all_attributes(&files_, wanted));
+    }
+    const u16 allowed = has_same_users ? wanted.mode : wanted.uid == live.uid ? 0700 : 0;
+    AttributeChange change{.mode = static_cast<u16>(live.mode & (allowed | 07000))};
+    if (wanted.uid != live.uid) change.uid = 0;  // an owner could open it again
+    if (change.uid || change.mode != live.mode) co_await files_.set_attributes(live.id, change);
+    co_return Result<void>();
+  }
+
+  // The quota comes before the permissions, so that nobody can write to it without a limit.
+  Task<Result<void>> finish_directory(Place place) {
+    Result<void> limited;
+    if (is_another_directory(place)) {
+      Inode directory = place.wanted;
+      directory.id = original(place.wanted);
+      limited = co_await attributes_.give_quota(place.live.id, std::move(directory)).result();
+    }
+    co_await copy_attributes(place.wanted, place.live.id);
+    co_return limited;
   }
 
   Task<Result<void>> restore_file(const Place& parent, const Place& place, std::string name) {
@@ -227,31 +319,24 @@ class Restorer {
     co_return *copied == size ? Result<void>() : fail(Errc::io_error, "the copy is incomplete");
   }
 
-  // The owner comes first, because changing it clears set-id bits and capabilities.
   Task<Result<void>> copy_attributes(Inode wanted, InodeId id) {
     const Inode now = co_await files_.get_attributes(id);
     if (original(wanted) == id && wanted.changed == now.changed) co_return Result<void>();
-    const AttributeChange owner{.uid = wanted.uid, .gid = wanted.gid};
-    if (now.uid != wanted.uid || now.gid != wanted.gid) co_await files_.set_attributes(id, owner);
-    const std::vector<std::string> names = co_await files_.list_xattrs(wanted.id);
-    for (const std::string& name : co_await files_.list_xattrs(id))
-      if (std::ranges::count(names, name) == 0) co_await files_.remove_xattr(id, name);
-    for (const std::string& name : names)
-      co_await files_.set_xattr(id, name, co_await files_.get_xattr(wanted.id, name), meta::XattrMode::set);
-    AttributeChange rest{.accessed = wanted.accessed, .modified = wanted.modified};
-    if (wanted.type != FileType::symlink) rest.mode = wanted.mode;
-    co_await files_.set_attributes(id, rest);
-    co_return Result<void>();
+    AllAttributes all = co_await read_all_attributes(&files_, std::move(wanted));
+    co_return co_await attributes_.give(id, std::move(all)).result();
   }
 
   const SnapshotAdmin& admin_;
   FileSystem& files_;
+  AttributeRestorer attributes_;
   SnapshotRestored& report_;
   runtime::Mutex linking_;
   std::map<InodeId, InodeId> copies_;  // of files with several names
   std::set<InodeId> kept_;             // live files among those; two files of a recovery point may equal one
   Pass pass_ = Pass::remove;
   bool stopped_ = false;
+  std::set<std::string> short_of_quota_;  // paths
+  bool is_retry_ = false;                 // of these alone
 };
 
 Task<Result<Inode>> find_in_snapshot(FileSystem* files, meta::Snapshot snapshot, std::string path) {
@@ -287,6 +372,19 @@ auto SnapshotAdmin::restore(std::string name, std::string path) const -> Task<Sn
   co_return fail(done.error().code,
                  fmt::format("the restore is incomplete: {}. The state before it is in the snapshot '{}'",
                              done.error().to_string(), report.replaced.name));
+}
+
+auto SnapshotAdmin::check_restore(std::string name) const -> Task<void> {
+  const meta::Snapshot snapshot = co_await find(std::move(name));
+  co_await check_snapshot_space(this);
+  const Inode wanted = co_await find_in_snapshot(&files, snapshot, snapshot.path);
+  Inode live = co_await files.get_attributes(files.volume().root);
+  InodeId payer;
+  for (const auto component : std::views::split(snapshot.path, '/')) {
+    if (live.type == FileType::directory) payer = live.quota_directory;
+    live = co_await find_child(&files, live, std::string(std::string_view(component)));
+  }
+  co_return co_await check_restorable(this, snapshot.path, wanted, live, payer).result();
 }
 
 }  // namespace claudefs::client

@@ -1,16 +1,11 @@
 #include "client/detail/snapshots/same_file.h"
 
+#include "client/detail/restore/attributes.h"
+
 namespace claudefs::client {
 namespace {
 
 using runtime::Task;
-
-Task<Result<std::map<std::string, std::string>>> all_xattrs_of(FileSystem* files, InodeId inode) {
-  std::map<std::string, std::string> all;
-  for (const std::string& name : co_await files->list_xattrs(inode))
-    all[name] = (co_await files->get_xattr(inode, name)).text();
-  co_return all;
-}
 
 Task<Result<bool>> has_same_extents(const SnapshotAdmin* admin, SnapshotInode old, Inode live) {
   for (u64 offset = 0;;) {
@@ -50,8 +45,8 @@ Task<Result<bool>> is_same_file(const SnapshotAdmin* admin, Inode in_snapshot, I
     return std::tie(of.type, of.mode, of.uid, of.gid, of.nlink, of.rdev, of.size, of.modified, of.target);
   };
   if (attributes(in_snapshot) != attributes(live)) co_return false;
-  const auto xattrs = co_await all_xattrs_of(files, in_snapshot.id);
-  if (xattrs != co_await all_xattrs_of(files, live.id)) co_return false;
+  const auto xattrs = (co_await read_all_attributes(files, in_snapshot)).xattrs;
+  if (xattrs != (co_await read_all_attributes(files, live)).xattrs) co_return false;
   if (live.type != FileType::regular || live.size == 0) co_return true;
   const SnapshotInode old = files->snapshot_inode(in_snapshot.id).value_or(SnapshotInode{});
   if (co_await has_same_extents(admin, old, live)) co_return true;

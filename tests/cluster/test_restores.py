@@ -1,0 +1,220 @@
+"""Restores bring back permissions and quotas, or open nothing; commands find the volume behind any path."""
+import errno
+import json
+import os
+import stat
+from pathlib import Path
+
+from lib import IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, must, noise, tail, wait_for
+from snapshot_tools import admin, refused, snapshot
+
+SCENARIO = {"area": "space", "limit": 400, "gate": ["permissions", "quotas", "xattrs", "paths"]}
+
+OWNER, EVERYBODY, LAB = 20001, 513, 60001
+
+
+def as_owner(*argv, groups=(LAB,), code=0):
+    done = call(argv, 60, cwd="/", env={"PATH": os.environ["PATH"]},
+                preexec=lambda: (os.setgroups(groups), os.setgid(EVERYBODY), os.setuid(OWNER)))
+    check(done.code == code, f"{argv}: exit {done.code}\n{tail(done.out)}{tail(done.err)}")
+    return done
+
+
+def remove(*paths):
+    must(["rm", "-r", *paths])
+    must(["sync", os.path.dirname(paths[0])])
+
+
+def permissions_of(path):
+    status = os.stat(path)
+    return status.st_uid, status.st_gid, stat.S_IMODE(status.st_mode), {n: os.getxattr(path, n) for n in os.listxattr(path)}
+
+
+def make_directory(path, mode, owner=0, group=0):
+    path.mkdir()
+    os.chown(path, owner, group)
+    path.chmod(mode)
+    (path / "file").write_text("secret")
+    os.chown(path / "file", owner, group)
+    return path
+
+
+def permissions(pg):
+    home = make_directory(Path(pg.mount, "home"), 0o755, OWNER, EVERYBODY)
+    study = make_directory(home / "study", 0o2550, OWNER, LAB)
+    os.setxattr(study, "user.color", b"red")
+    before = permissions_of(study)
+    must(["setfacl", "-d", "-m", "g:777:rwx", home])
+    remove(study)
+    as_owner(claudefs(), "trash", "restore", "-r", study)
+    check(permissions_of(study) == before, f"{before} came back as {permissions_of(study)}")
+
+    remove(study)
+    said = as_owner(claudefs(), "trash", "restore", "-r", study, groups=(), code=3).err
+    check(f"group {LAB}" in said and permissions_of(study)[2] == 0o500, f"{said}: {permissions_of(study)}")
+
+    # Another directory takes the name of a private one.
+    private = make_directory(Path(pg.mount, "private"), 0o700, OWNER, LAB)
+    snapshot(pg, "create", "default@private")
+    remove(private)
+    private.mkdir(0o755)
+    must(["sync", private])
+    check("more users" in admin(pg, "trash", "restore", private / "file", code=3).err, "no cause is named")
+    refused(pg, "more users", "snapshot", "restore", "default/private/file@private")
+    check(not (private / "file").exists(), "the file came back to an open directory")
+    admin(pg, "trash", "restore", "-r", private, "--to", f"{private}.old")
+    check(permissions_of(f"{private}.old")[:3] == (OWNER, LAB, 0o700), "the copy is not private")
+
+    # The change feed has the order of the restore's steps.
+    admin(pg, "volume", "set", "default", "changes=1d")
+    snapshot(pg, "restore", "default/private@private")
+    lines = admin(pg, "changes", "default", "--json").out.splitlines()
+    events = [(each["change"], each["path"]) for each in map(json.loads, lines) if "private" in each.get("path", "")]
+    check(events[0] == ("attributes", "/private"), f"a file came back while the directory was open: {events}")
+    check(permissions_of(private)[:3] == (OWNER, LAB, 0o700), "the directory is not as it was")
+
+
+def directory_limits(pg):
+    rows = json.loads(admin(pg, "quota", "report", "--json").out)
+    return {row["id"]: (row["limit_bytes"], row["limit_inodes"]) for row in rows
+            if row["kind"] == "directory" and (row["limit_bytes"] or row["limit_inodes"])}
+
+
+def quotas(pg):
+    top = Path(pg.mount_again("sync", options="names=sync"))  # where a directory gets the id of its predecessor
+    outer = make_directory(top / "project", 0o755, OWNER, LAB)
+    inner = make_directory(outer / "inner", 0o755, OWNER, LAB)
+    top.chmod(0o777)
+    admin(pg, "quota", "set", "--directory", outer, "--bytes", "4MiB")
+    admin(pg, "quota", "set", "--directory", inner, "--inodes", "5")
+    snapshot(pg, "create", "default@quotas")
+    for restore in (lambda: as_owner(claudefs(), "trash", "restore", "-r", outer),
+                    lambda: snapshot(pg, "restore", "default/project@quotas")):
+        remove(outer)
+        wait_for(lambda: not directory_limits(pg), 20, "the end of the removed directories' limits")
+        restore()
+        wanted = {outer.stat().st_ino: (4 << 20, 0), inner.stat().st_ino: (0, 5)}
+        check(directory_limits(pg) == wanted, f"the limits are {directory_limits(pg)}")
+        written = call(["dd", "if=/dev/zero", f"of={inner}/large", "bs=1M", "count=8", "conv=fsync"])
+        check("quota" in written.err, "the outer limit does not bind the inner directory")
+        (inner / "large").unlink()
+
+    remove(outer)
+    inner.mkdir(parents=True)
+    admin(pg, "quota", "set", "--directory", inner, "--bytes", "1MiB")
+    check(directory_limits(pg) == {inner.stat().st_ino: (1 << 20, 0)}, f"limits were inherited: {directory_limits(pg)}")
+    remove(outer)
+
+
+def fill_xattrs(path, prefix):
+    for number in range(20):
+        try:
+            os.setxattr(path, f"{prefix}.{number}", noise(number, 60000))
+        except OSError as error:
+            check(error.errno == errno.ENOSPC, f"{error}")
+            return number
+    return None
+
+
+def xattrs(pg):
+    for names in ("fast", "sync"):
+        path = Path(pg.mount_again(f"xattrs-{names}", options=f"names={names}"), f"attributes-{names}")
+        path.touch()
+        counts = fill_xattrs(path, "user"), fill_xattrs(path, "trusted")
+        check(counts == (4, 4), f"with names={names}, {counts} attributes of 60000 bytes fit")
+        must(["setfacl", "-m", "u:7:r", path])
+        os.setxattr(path, "user.0", b"short")
+        os.setxattr(path, "user.4", noise(4, 60000))
+        must(["sync", "-f", path])
+
+
+def old_mount(pg, variable, name, volume, *options):
+    if variable not in os.environ:
+        raise Skip(f"{variable} is not set")
+    where = Path(pg.work, name)
+    where.mkdir()
+    must([os.environ[variable], "mount", f"{pg.address(1)}/{volume}", where, "--cluster", pg.cluster_file, *options],
+         env=clean_environment(pg.work))
+    return where
+
+
+def xattrs_over_the_limit(pg):
+    """An older mount answers before the servers see the attributes, so it can store more."""
+    large = old_mount(pg, "CLAUDEFS_0_4_0", "unlimited.mnt", "default", "-o", "names=fast") / "large"
+    large.mkdir()
+    (large / "file").touch()
+    if [fill_xattrs(path, "user") for path in (large, large / "file")] != [None, None]:
+        raise Skip("the older mount had no delegation")
+    before = permissions_of(large), permissions_of(large / "file")
+    pg.umount(str(large.parent))
+    large = Path(pg.mount, "large")
+    snapshot(pg, "create", "default@large")
+    for restore in (("trash", "restore", "-r", large), ("snapshot", "restore", "default/large@large")):
+        remove(large)
+        admin(pg, *restore)
+        check((permissions_of(large), permissions_of(large / "file")) == before, f"{restore} lost attributes")
+    os.removexattr(large, "user.0")
+
+
+def check_paths(pg, top, volume):
+    """`top` is a mount of the volume, whose source does not name it."""
+    data, bound, link = top / "data", Path(pg.work, f"{volume}-bound"), Path(pg.mount, f"{volume}-link")
+    (data / "data").mkdir(parents=True)
+    for name in ("run", "data/run", "gone"):
+        (data / name).write_text(name)
+    remove(data / "gone")
+    link.symlink_to(data)
+    bound.mkdir()
+    must(["mount", "--bind", data, bound])
+    try:
+        for path in (link, bound, link / "data/.."):
+            rows = json.loads(admin(pg, "trash", "list", path, "--json").out)
+            check([row["path"] for row in rows] == ["/data/gone"], f"the trash of {path} has {rows}")
+        admin(pg, "trash", "restore", link / "gone")
+        row = json.loads(admin(pg, "quota", "set", "--directory", link, "--inodes", "99", "--json").out)[0]
+        check((row["volume_name"], row["inodes"]) == (volume, 5), f"the quota is {row}")
+        made = snapshot(pg, "create", f"{bound}/data@here")
+        check((made["volume"], made["path"]) == (volume, "/data/data"), f"the snapshot is {made}")
+        where = must([claudefs(), "where", link, bound / "data", "--json"])
+        check([row["files"] for row in json.loads(where.out)] == [3, 1], f"`where` says {where.out}")
+        found = admin(pg, "find", bound, "--name", "run", "--fresh", "--print0").out.split("\0")[:-1]
+        check(sorted(found) == [f"{bound}/data/run", f"{bound}/run"], f"`find` prints {found}")
+        sizes = json.loads(admin(pg, "du", bound, "--json").out)["rows"]
+        check(sorted(row["path"] for row in sizes) == [str(bound), f"{bound}/data"], f"`du` prints {sizes}")
+    finally:
+        must(["umount", bound])
+
+
+def paths(pg):
+    admin(pg, "volume", "create", "projects", "index=on")
+    top = Path(pg.mount_again("named", volume="projects", options="fsname=lab"))
+    check_paths(pg, top, "projects")
+
+    # Another client renames the directory of a bind mount, and a new one takes its name.
+    other, bound = Path(pg.mount_again("other", volume="projects")), Path(pg.work, "projects-bound")
+    must(["mount", "--bind", top / "data", bound])
+    try:
+        (other / "data").rename(other / "moved")
+        (other / "data").mkdir()
+        remove(other / "moved/run")
+        rows = json.loads(admin(pg, "trash", "list", bound, "--json").out)
+        check([row["path"] for row in rows] == ["/moved/run"], f"the trash of the bind mount has {rows}")
+    finally:
+        must(["umount", bound])
+
+
+def paths_in_older_mounts(pg):
+    for volume, variable in (("three", "CLAUDEFS_LATEST"), ("four", "CLAUDEFS_0_4_0")):
+        admin(pg, "volume", "create", volume, "index=on")
+        check_paths(pg, old_mount(pg, variable, f"{volume}.mnt", volume, "-o", "fsname=lab"), volume)
+
+
+def run(context):
+    if not IS_ROOT:
+        raise Skip("other users and bind mounts need root")
+    pg = Playground(context.work, nodes=1, size="512MiB", trash_hours=24).up()
+    wait_for(lambda: call([claudefs(), "events", "--cluster", pg.cluster_file]).code == 0, 60, "the cluster's level")
+    for step in (permissions, quotas, xattrs, xattrs_over_the_limit, paths, paths_in_older_mounts):
+        if not context.only or step.__name__ in context.only:
+            context.steps.run(step.__name__, step, pg, limit=180)
+    pg.fsck()
