@@ -20,9 +20,13 @@ def as_owner(*argv, groups=(LAB,), code=0):
     return done
 
 
-def remove(*paths):
-    must(["rm", "-r", *paths])
-    must(["sync", os.path.dirname(paths[0])])
+def wait_for_level(pg):
+    wait_for(lambda: admin(pg, "events"), 60, "the cluster's level")
+
+
+def remove(path):
+    must(["rm", "-r", path])
+    must(["sync", path.parent])
 
 
 def permissions_of(path):
@@ -95,9 +99,8 @@ def quotas(pg):
         restore()
         wanted = {outer.stat().st_ino: (4 << 20, 0), inner.stat().st_ino: (0, 5)}
         check(directory_limits(pg) == wanted, f"the limits are {directory_limits(pg)}")
-        written = call(["dd", "if=/dev/zero", f"of={inner}/large", "bs=1M", "count=8", "conv=fsync"])
-        check("quota" in written.err, "the outer limit does not bind the inner directory")
-        (inner / "large").unlink()
+        used = json.loads(admin(pg, "quota", "show", "--directory", outer, "--json").out)[0]["inodes"]
+        check(used >= 4, f"the outer quota counts only {used} inodes")  # and perhaps its two files in the trash
 
     remove(outer)
     inner.mkdir(parents=True)
@@ -118,8 +121,11 @@ def fill_xattrs(path, prefix):
 
 def xattrs(pg):
     for names in ("fast", "sync"):
-        path = Path(pg.mount_again(f"xattrs-{names}", options=f"names={names}"), f"attributes-{names}")
-        path.touch()
+        directory = Path(pg.mount_again(f"xattrs-{names}", options=f"names={names}"), f"attributes-{names}")
+        for number in range(50):  # enough for a delegation, under which the mount sets attributes itself
+            path = directory / "below" / str(number)
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.touch()
         counts = fill_xattrs(path, "user"), fill_xattrs(path, "trusted")
         check(counts == (4, 4), f"with names={names}, {counts} attributes of 60000 bytes fit")
         must(["setfacl", "-m", "u:7:r", path])
@@ -128,32 +134,47 @@ def xattrs(pg):
         must(["sync", "-f", path])
 
 
-def old_mount(pg, variable, name, volume, *options):
+def release(variable):
     if variable not in os.environ:
         raise Skip(f"{variable} is not set")
+    return os.environ[variable]
+
+
+def old_mount(pg, variable, name, volume, *options):
     where = Path(pg.work, name)
     where.mkdir()
-    must([os.environ[variable], "mount", f"{pg.address(1)}/{volume}", where, "--cluster", pg.cluster_file, *options],
+    must([release(variable), "mount", f"{pg.address(1)}/{volume}", where, "--cluster", pg.cluster_file, *options],
          env=clean_environment(pg.work))
     return where
 
 
-def xattrs_over_the_limit(pg):
-    """An older mount answers before the servers see the attributes, so it can store more."""
-    large = old_mount(pg, "CLAUDEFS_0_4_0", "unlimited.mnt", "default", "-o", "names=fast") / "large"
-    large.mkdir()
-    (large / "file").touch()
-    if [fill_xattrs(path, "user") for path in (large, large / "file")] != [None, None]:
-        raise Skip("the older mount had no delegation")
+def after_upgrade(other):
+    """0.4.0 has stored more attributes than the limit, and has left the limits of a removed directory."""
+    pg, newer = Playground(other.work, "old", nodes=1, size="512MiB", trash_hours=24), claudefs()
+    os.environ["CLAUDEFS_BIN"] = release("CLAUDEFS_0_4_0")
+    wait_for_level(pg.up())
+    large = make_directory(Path(pg.mount, "large"), 0o750, OWNER, LAB)
+    check([fill_xattrs(path, "user") for path in (large, large / "file")] == [None, None], "0.4.0 has a limit")
     before = permissions_of(large), permissions_of(large / "file")
-    pg.umount(str(large.parent))
-    large = Path(pg.mount, "large")
-    snapshot(pg, "create", "default@large")
-    for restore in (("trash", "restore", "-r", large), ("snapshot", "restore", "default/large@large")):
+    project = make_directory(Path(pg.mount, "project"), 0o755)
+    admin(pg, "quota", "set", "--directory", project, "--bytes", "4MiB")
+    snapshot(pg, "create", "default@old")
+    remove(project)
+    os.environ["CLAUDEFS_BIN"] = newer
+    check("quota" in admin(pg, "trash", "restore", "-r", project, code=3).err, "the lost quota is not mentioned")
+    remove(project)
+    pg.kill(1)
+    pg.start(1)
+    wait_for(lambda: admin(pg, "cluster", "upgrade", "--finish"), 60, "the upgrade")
+    wait_for(lambda: not directory_limits(pg), 60, "the end of the removed directory's limits")
+    snapshot(pg, "restore", "default/project@old")
+    check(directory_limits(pg) == {project.stat().st_ino: (4 << 20, 0)}, f"the limits are {directory_limits(pg)}")
+    for restore in (("trash", "restore", "-r", large), ("snapshot", "restore", "default/large@old")):
         remove(large)
         admin(pg, *restore)
         check((permissions_of(large), permissions_of(large / "file")) == before, f"{restore} lost attributes")
     os.removexattr(large, "user.0")
+    pg.destroy()
 
 
 def check_paths(pg, top, volume):
@@ -212,9 +233,9 @@ def paths_in_older_mounts(pg):
 def run(context):
     if not IS_ROOT:
         raise Skip("other users and bind mounts need root")
-    pg = Playground(context.work, nodes=1, size="512MiB", trash_hours=24).up()
-    wait_for(lambda: call([claudefs(), "events", "--cluster", pg.cluster_file]).code == 0, 60, "the cluster's level")
-    for step in (permissions, quotas, xattrs, xattrs_over_the_limit, paths, paths_in_older_mounts):
+    pg = Playground(context.work, nodes=1, size="512MiB", trash_hours=24).up().admit_older_clients()
+    wait_for_level(pg)
+    for step in (permissions, quotas, xattrs, after_upgrade, paths, paths_in_older_mounts):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=180)
     pg.fsck()

@@ -257,7 +257,7 @@ class Restorer {
     co_return Result<void>();
   }
 
-  // The quota comes before the permissions, so that nobody can write to it without a limit.
+  // The quota comes before the permissions, which let writers in.
   Task<Result<void>> finish_directory(Place place) {
     Result<void> limited;
     if (is_another_directory(place)) {
