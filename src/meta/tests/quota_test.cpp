@@ -584,6 +584,7 @@ TEST(QuotaDirectories, count_what_is_there_already) {
 struct RemovedQuotas : ::testing::Test {
   void reach_level() {
     ASSERT_TRUE(world.cluster.call(ShardId{0}, SetLevel{kRemovedQuotaLevel}));
+    ASSERT_TRUE(world.cluster.call(ShardId{0}, SetVolume{kDefaultVolumeName, {.trash_hours = 1}}));
     world.cluster.run_for(30s);
   }
   Inode limited(InodeId parent, const std::string& name, i64 inodes) {
@@ -634,7 +635,7 @@ TEST_F(RemovedQuotas, of_a_lower_level_are_found_and_expire) {
   reach_level();
   EXPECT_EQ(world.misplaced(), "");
   EXPECT_EQ(restored(old).value(), 7);
-  world.cluster.run_for(world.cluster.keep_trash + 2h + 1min);
+  world.cluster.run_for(3h + 1min);
   EXPECT_EQ(restored(old).value(), 0);
 }
 
@@ -644,7 +645,7 @@ TEST_F(RemovedQuotas, stay_for_a_snapshot_that_has_the_directory) {
   ASSERT_TRUE(world.cluster.call(ShardId{0}, CreateSnapshot{kDefaultVolume, "kept"}));
   world.cluster.run_for(30s);
   remove(kRootInode, "old");
-  world.cluster.run_for(world.cluster.keep_trash + 2h + 1min);
+  world.cluster.run_for(3h + 1min);
   EXPECT_EQ(restored(old).value(), 7);
 }
 
