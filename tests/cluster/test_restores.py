@@ -31,7 +31,8 @@ def remove(path):
 
 def permissions_of(path):
     status = os.stat(path)
-    return status.st_uid, status.st_gid, stat.S_IMODE(status.st_mode), {n: os.getxattr(path, n) for n in os.listxattr(path)}
+    attributes = {name: os.getxattr(path, name) for name in os.listxattr(path)}
+    return status.st_uid, status.st_gid, stat.S_IMODE(status.st_mode), attributes
 
 
 def make_directory(path, mode, owner=0, group=0):

@@ -193,7 +193,8 @@ def at_snapshot_limit(work):
         must(["sync", kept])
         admin(b, "tenant", "set", "physics", "--snapshot-bytes", "1KiB")
         await_recovery_point(b, "--volume", "lab")
-        wait_for(lambda: json.loads(admin(b, "tenant", "list", "--json").out)[0]["snapshot_bytes"], 300, "the measurement", 2)
+        wait_for(lambda: json.loads(admin(b, "tenant", "list", "--json").out)[0]["snapshot_bytes"], 300,
+                 "the measurement", 2)
         refused(b, "--snapshot-bytes", "site", "promote", "--volume", "lab", "--from-recovery-point")
         check(pair_status(b, "lab")["state"] != "paused", "a refused promotion has paused the pair")
         b.umount(str(kept.parent))
