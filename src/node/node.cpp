@@ -17,6 +17,7 @@
 #include "node/outdated_clients.h"
 #include "node/secret_state.h"
 #include "raft/encrypted_log.h"
+#include "raft/rejoin_obstacle.h"
 #include "runtime/block_device.h"
 #include "store/inspect.h"
 #include "store/journal.h"
@@ -309,6 +310,10 @@ void Node::add_alerts(std::vector<cluster::Alert>& out) {
   if (shards().is_checking_index())
     out.push_back({"strip_index_check",
                    fmt::format("node {}: {}", options_.self, shards().index_status().error().text), false});
+  if (const std::string obstacle = raft::rejoin_obstacle(*raft_); !obstacle.empty())
+    out.push_back(
+        {"node_cannot_rejoin", fmt::format("node {} has a new or damaged log, and takes part only once {}",
+                                           options_.self, obstacle)});
   if (raft_->store_stalled_for() >= kStallAlertAfter)
     out.push_back(
         {"metadata_store_stalled",

@@ -28,6 +28,16 @@ constexpr std::size_t kMembersLeast = 3;
 bool has(const std::vector<NodeId>& nodes, NodeId node) {
   return std::ranges::find(nodes, node) != nodes.end();
 }
+
+// Replaces `goes` by a wanted node, or only removes it if there are `enough` members without it.
+std::vector<NodeId> members_without(NodeId goes, std::vector<NodeId> members,
+                                    const std::vector<NodeId>& wanted, std::size_t enough) {
+  std::erase(members, goes);
+  const auto comes = std::ranges::find_if(wanted, [&](NodeId node) { return !has(members, node); });
+  if (members.size() < enough && comes != wanted.end()) members.push_back(*comes);
+  std::ranges::sort(members);
+  return members;
+}
 }  // namespace
 
 std::optional<std::vector<NodeId>> next_members(std::vector<NodeId> members, std::vector<NodeId> wanted,
@@ -77,20 +87,44 @@ Task<void> ShardSpreader::run(ShardId shard) {
       parts_.env.executor(), "shard_move", kSpreadEvery, [this, shard] { return step(shard); }, shard);
 }
 
-// Changes members only while all nodes concerned are up: a shard that already lacks a member must not lose
-// its majority by a change.
+// A shard that already lacks a member must not lose its majority by a change. So a member that does not work
+// goes first, and one that works goes only while all others do.
+std::optional<std::vector<NodeId>> ShardSpreader::next_voters(const raft::GroupStatus& status) const {
+  const std::vector<NodeId> target = wanted(status.group);
+  // A node can be up and still take no part: it may wait to rejoin, or have a failed disk.
+  const auto lags = [&](NodeId node) {
+    return has(status.lagging, node) && !CFS_MUTANT(node_moves_ignore_lagging);
+  };
+  std::vector<NodeId> unwanted = status.voters;
+  std::erase_if(unwanted, [&](NodeId node) { return has(target, node); });
+  const auto lost = std::ranges::find_if(unwanted, [&](NodeId node) { return is_given_up(node); });
+  // This needs no other node, and a node with a new disk, which might be the replacement, waits for it.
+  if (lost != unwanted.end() && status.voters.size() > kMembersLeast && !CFS_MUTANT(node_lost_member_stays))
+    return members_without(*lost, status.voters, target, 0);
+  const auto absent = lost != unwanted.end() ? lost : std::ranges::find_if(unwanted, lags);
+  std::optional<std::vector<NodeId>> next;
+  if (absent != unwanted.end()) {
+    next = members_without(*absent, status.voters, target, target.size());
+  } else {
+    next = next_members(status.voters, target, parts_.self);
+    if (!next && !status.learners.empty()) next = status.voters;  // an unfinished change has left them behind
+    if (!next) return std::nullopt;
+    const bool one_goes = std::ranges::any_of(unwanted, [&](NodeId node) { return !has(*next, node); });
+    if (one_goes && std::ranges::any_of(status.voters, lags)) return std::nullopt;
+  }
+  std::vector<NodeId> concerned = *next;
+  std::ranges::copy_if(status.voters, std::back_inserter(concerned),
+                       [&](NodeId node) { return !is_given_up(node); });
+  return std::ranges::all_of(concerned, parts_.is_up) ? next : std::nullopt;
+}
+
 Task<Result<void>> ShardSpreader::step(ShardId shard) {
   const auto turn = co_await turn_.acquire(parts_.env.executor());
   note_who_is_away();
   const raft::GroupStatus status = parts_.raft.status(shard);
   if (!status.leader || status.changing || CFS_MUTANT(node_shards_stay)) co_return Result<void>();
-  std::optional<std::vector<NodeId>> next = next_members(status.voters, wanted(shard), parts_.self);
-  if (!next && status.learners.empty()) co_return Result<void>();
-  if (!next) next = status.voters;  // removes learners that an unfinished change has left behind
-  std::vector<NodeId> concerned = *next;
-  std::ranges::copy_if(status.voters, std::back_inserter(concerned),
-                       [&](NodeId node) { return has(*next, node) || !is_given_up(node); });
-  if (!std::ranges::all_of(concerned, parts_.is_up)) co_return Result<void>();
+  const std::optional<std::vector<NodeId>> next = next_voters(status);
+  if (!next) co_return Result<void>();
   CFS_PROBE(node_shard_spreads, "a metadata shard moves to another node");
   co_await parts_.raft.change_members(shard, *next, {}, kPatience);
   log::info("cluster", "a metadata shard has moved",

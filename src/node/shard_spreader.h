@@ -35,6 +35,8 @@ class ShardSpreader {
 
  private:
   runtime::Task<Result<void>> step(ShardId shard);
+  std::optional<std::vector<NodeId>> next_voters(
+      const raft::GroupStatus& status) const;  // nothing: no change
   std::vector<NodeId> wanted(ShardId shard) const;
   void note_who_is_away();
   // True if the node is not to have members, and need not be there when they go.

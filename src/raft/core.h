@@ -33,7 +33,7 @@ struct CoreOptions {
   Duration election_timeout{
       500'000'000};  // drawn from [1x, 2x]; followers do not help to depose a leader for 1x
   Duration lease_drift_max{50'000'000};
-  u64 seed = 1;            // for the election timeouts
+  u64 seed = 1;            // for the election timeouts; another one at each start
   bool preferred = false;  // draws short election timeouts, so it tends to win
   std::size_t append_bytes_max = 1_MiB;
   std::size_t inflight_messages = 64;  // per follower

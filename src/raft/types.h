@@ -108,6 +108,7 @@ struct Message {
   Term log_term{};
   LogIndex commit{};
   // The leader's clock (ns) when it sent the message. Replies echo it; leases and ReadIndex count from it.
+  // vote: tells the starts of the candidate apart, and is echoed too.
   u64 stamp = 0;
   bool reject = false;
   bool force = false;  // vote: because of a leadership transfer, so leases do not protect the old leader

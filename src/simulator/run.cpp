@@ -11,6 +11,7 @@
 #include "simulator/key_changes.h"
 #include "simulator/lost_cluster.h"
 #include "simulator/quota_limits.h"
+#include "simulator/replaced_disks.h"
 #include "simulator/seeded_openssl.h"
 #include "simulator/stage.h"
 #include "simulator/workload.h"
@@ -33,6 +34,7 @@ constexpr runtime::Duration kReferencesWithin = 60s;
 constexpr runtime::Duration kRedundantWithin = 20min;
 constexpr runtime::Duration kTidyWithin = 50min;           // what is given up is deleted after 15 minutes
 constexpr std::pair<u32, u32> kDiskFaultId{0, 2'000'000};  // its number among a round's faults
+constexpr std::pair<u32, u32> kSeveralDisksId{0, 2'000'001};
 // Shorter than the interval at which leaders ask holders for their shards.
 constexpr runtime::Duration kScrubbedWithin = 4min;
 
@@ -71,6 +73,7 @@ class Run {
       check(round + 1 == plan_.rounds);
     }
     if (report_.violations.empty() && plan_.key_changes != 0) check_keys(cluster_, complain());
+    if (report_.violations.empty() && !plan_.skip_faults.contains(kSeveralDisksId)) strike_several_disks();
     if (!report_.violations.empty()) return;
     workload_.note("RESTART ALL");
     for (const auto& server : cluster_.servers()) cluster_.restart_server(*server);
@@ -112,6 +115,14 @@ class Run {
     DiskFaults(cluster_, workload_, *cluster_.servers()[*plan_.victim], random).strike(fault, complain());
     workload_.pause();
     await_whole();
+  }
+  // They must all rejoin without an operator.
+  void strike_several_disks() {
+    constexpr std::size_t kServersForTwoFailures = 6;
+    if (cluster_.servers().size() < kServersForTwoFailures || !await_whole()) return;
+    if (!replace_several_disks(cluster_, workload_, sim::RandomStream(plan_.seed, "several disks"))) return;
+    report_.faults_begun.push_back(kSeveralDisksId);
+    if (await_whole()) check(false);
   }
   // Another server may lose data only after this returns true.
   bool await_whole() {

@@ -1,13 +1,14 @@
-"""Six nodes have five metadata replicas by default, change to three and back, and then lose two nodes at once.
+"""Six nodes have five metadata replicas by default, change to three and back, and then lose two disks at once.
 
 The status says at each step how many failures the cluster survives.
 """
 import json
 import os
+import shutil
 
 from lib import Playground, call, check, claudefs, clean_environment, wait_for
 
-SCENARIO = {"area": "nodes", "limit": 400, "gate": False}
+SCENARIO = {"area": "nodes", "limit": 600, "gate": False}
 
 
 def replicas(pg, *arguments):
@@ -55,4 +56,19 @@ def run(context):
         with open(f"{mount}/new", "wb") as file:
             file.write(content[::-1])
             os.fsync(file.fileno())
-    return f"{told['shards']} shards with five replicas survive two failed nodes"
+
+    for node in (1, 2):
+        shutil.rmtree(pg.data(node))
+    pg.start(1)
+    wait_for(lambda: any("node remove 2" in alert and "node 1 has a new" in alert for alert in pg.status()["alerts"]),
+             60, "an alert that names the node which the new disk waits for", 1)
+    pg.kill(1)
+    for node in (1, 2):
+        pg.start(node)
+    pg.wait_whole(150)
+    await_survival(pg, 2)
+    pg.kill(3)
+    pg.kill(4)
+    with pg.fresh_mount() as mount, open(f"{mount}/file", "rb") as old, open(f"{mount}/new", "rb") as new:
+        check(old.read() == content and new.read() == content[::-1], "the new disks have other content")
+    return f"{told['shards']} shards with five replicas survive two failed nodes, and two new disks"

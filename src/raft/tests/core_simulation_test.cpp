@@ -42,6 +42,16 @@ TEST(CoreSimulation, ThreeMembersWhoseDisksAreReplaced) {
   }
 }
 
+TEST(CoreSimulation, SeveralDisksAreReplacedAtOnce) {
+  for (u64 seed = first_seed(); seed < first_seed() + seeds(1200); ++seed) {
+    Faults faults = Faults::swarm(seed);
+    faults.members = 5 + static_cast<int>(seed % 3);
+    faults.lost_disk_a_tick = 0.004;
+    faults.next_disk_too = 0.8;
+    ASSERT_EQ(CoreSimulator(seed, faults).run(), "") << "seed " << seed;
+  }
+}
+
 TEST(CoreSimulation, TwoMembersWhoseDisksAreReplaced) {
   for (u64 seed = 1; seed <= seeds(200); ++seed) {
     Faults faults;
@@ -100,6 +110,7 @@ std::vector<std::string> core_mutants() {
   constexpr std::string_view kElsewhere[] = {"raft_host_",
                                              "raft_scrub_",
                                              "raft_change_survives_truncation",
+                                             "raft_counts_votes_of_earlier_start",
                                              "raft_late_dismissal_counts",
                                              "raft_members_of_long_ago",
                                              "raft_rolled_back_unnoticed",

@@ -4,6 +4,7 @@
 
 #include <cmath>
 
+#include "raft/detail/witnesses.h"
 #include "wire/codec.h"
 
 namespace claudefs::raft::testing {
@@ -11,6 +12,7 @@ namespace claudefs::raft::testing {
 namespace {
 constexpr i64 kTickUs = 12'500;
 constexpr u64 kTicksABeat = 4;
+constexpr Duration kElectionTimeout = std::chrono::milliseconds(200);
 }  // namespace
 
 Faults Faults::swarm(u64 seed) {
@@ -59,6 +61,8 @@ Faults Faults::swarm(u64 seed) {
     faults.transfer_a_tick = 0;
     faults.restart_ms_max = 10;
   }
+  faults.next_disk_too = unit();
+  faults.loses_too_many = faults.members > 2 && faults.change_a_tick == 0 && unit() < 0.5;
   return faults;
 }
 
@@ -71,6 +75,7 @@ CoreSimulator::CoreSimulator(u64 seed, Faults faults) : faults_(faults), random_
     give_empty_disk(*made);
     nodes_.push_back(std::move(made));
   }
+  voters_until_[nodes_.front()->disk.start.configuration.voters] = LogEnd{};
   for (auto& made : nodes_) boot(*made);
 }
 
@@ -99,32 +104,72 @@ void CoreSimulator::give_empty_disk(Node& node) {
   if (node.id.value <= founders) node.disk.start.configuration = Configuration::of(all);
 }
 
-// Only one node at a time may lose its disk, and only while the others run. If two of three nodes forget
-// something, it is lost, and so is anything that only one node had.
+// True if a majority of `voters` has its disks.
+bool CoreSimulator::survives(const std::vector<NodeId>& voters, const Node* also_lost) const {
+  const auto lost = std::ranges::count_if(nodes_, [&](auto& n) {
+    return (n->amnesiac || n.get() == also_lost) && std::ranges::count(voters, n->id) != 0;
+  });
+  return 2 * lost < std::ssize(voters);
+}
+
+// A first disk may go unless its node is the only voter. Further ones must leave a majority of all sets of
+// voters that may still be in force.
+bool CoreSimulator::survives_loss_of(const Node& node) const {
+  if (std::ranges::none_of(nodes_, [](auto& n) { return n->amnesiac; })) {
+    const std::vector<NodeId> alone{node.id};
+    return std::ranges::all_of(nodes_, [&](auto& n) {
+      return n->core && n->core->configuration().voters != alone &&
+             n->core->configuration().outgoing != alone;
+    });
+  }
+  LogEnd committed;
+  if (!committed_.empty())
+    committed = {committed_.rbegin()->second.term, LogIndex{committed_.rbegin()->first}};
+  return std::ranges::all_of(
+      voters_until_, [&](auto& each) { return each.second < committed || survives(each.first, &node); });
+}
+
 void CoreSimulator::lose_disk(Node& node) {
-  const std::vector<NodeId> alone{node.id};
-  for (auto& other : nodes_) {
-    if (other->amnesiac || !other->core) return;
-    const Configuration& members = other->core->configuration();
-    if (members.voters == alone || members.outgoing == alone) return;
+  if (!survives_loss_of(node)) {
+    // If nobody has anything left, the group cannot be told from a new one.
+    const bool one_is_left = std::ranges::any_of(
+        nodes_, [&](auto& n) { return n.get() != &node && !n->amnesiac && n->disk.hard.term != Term{}; });
+    if (!faults_.loses_too_many || !one_is_left) return;
+    lost_too_many_ = true;
   }
   crash(node, faults_.restart_ms_max);
   give_empty_disk(node);
   node.machine = node.durable = Machine{};
   node.amnesiac = true;
+  Node& next = *nodes_[static_cast<std::size_t>(below(faults_.members))];
+  if (next.core && chance(faults_.next_disk_too)) lose_disk(next);
 }
 
-// Asks all other nodes, as the host does. Returns false if one of them cannot answer.
-bool CoreSimulator::rejoin(Node& node) {
-  std::map<NodeId, Stand> told;
-  for (auto& other : nodes_) {
-    if (other.get() == &node) continue;
-    if (!other->core) return false;
-    told[other->id] = other->core->stand();
-    other->core->peer_forgot(node.id, clock(*other));
+// Asks all other nodes, as the host does. They answer at different times.
+void CoreSimulator::ask_others(Node& node, int round, Term term) {
+  const auto inquiry = std::make_shared<Inquiry>(Inquiry{round, term, {}, {}, faults_.members - 1});
+  for (auto& other : nodes_)
+    if (other.get() != &node)
+      after(100 + below(chance(0.8) ? 1'000 : faults_.delay_us_max),
+            [this, &node, &asked = *other, inquiry] { hear_answer(node, *inquiry, asked); });
+}
+
+void CoreSimulator::hear_answer(Node& node, Inquiry& inquiry, Node& other) {
+  if (Core* const core = other.core ? other.core.get() : other.waiting.get()) {
+    inquiry.told[other.id] = core->stand();
+    inquiry.term = std::max(inquiry.term, core->term());
+    if (other.amnesiac) inquiry.amnesiacs.push_back(other.id);
+    core->peer_forgot(node.id, clock(other));
   }
-  node.core->rejoin(newest_of(told), clock(node));
-  return true;
+  if (--inquiry.unanswered != 0) return;
+  const bool is_complete = std::ssize(inquiry.told) == faults_.members - 1;
+  if (is_complete && inquiry.round == 1) return ask_others(node, 2, inquiry.term);
+  if (!is_complete || !blocking_amnesiacs(inquiry.told, inquiry.amnesiacs, node.id).empty())
+    return after(20'000, [this, &node] { ask_others(node, 1, Term{}); });
+  Stand newest = newest_of(inquiry.told);
+  newest.term = inquiry.term;
+  node.waiting->rejoin(newest, clock(node));
+  take_part(node, std::move(node.waiting));
 }
 
 void CoreSimulator::boot(Node& node) {
@@ -132,7 +177,7 @@ void CoreSimulator::boot(Node& node) {
   options.group = ShardId{7};
   options.self = node.id;
   options.heartbeat = std::chrono::milliseconds(50);
-  options.election_timeout = std::chrono::milliseconds(200);
+  options.election_timeout = kElectionTimeout;
   options.lease_drift_max = std::chrono::milliseconds(30);
   options.seed = random_();
   options.preferred = node.id.value == 1;
@@ -152,15 +197,15 @@ void CoreSimulator::boot(Node& node) {
   node.machine = node.durable;
   recovered.applied = node.machine.applied;
   recovered.applied_term = node.machine.term;
-  node.core = std::make_unique<Core>(options, std::move(recovered), clock(node));
-  if (node.amnesiac && !rejoin(node)) {
-    node.core.reset();
-    after(20'000, [this, &node] {
-      if (!node.core) boot(node);
-    });
-    return;
-  }
-  node.watch = PeerWatch(options.election_timeout);
+  auto core = std::make_unique<Core>(options, std::move(recovered), clock(node));
+  if (!node.amnesiac) return take_part(node, std::move(core));
+  node.waiting = std::move(core);
+  ask_others(node, 1, Term{});
+}
+
+void CoreSimulator::take_part(Node& node, std::unique_ptr<Core> core) {
+  node.core = std::move(core);
+  node.watch = PeerWatch(kElectionTimeout);
   node.was_leader = false;
   node.seen_commit = node.core->commit();
 }
@@ -173,7 +218,7 @@ void CoreSimulator::crash(Node& node, i64 restart_ms_max) {
   node.read_floor.clear();
   node.proposed.clear();
   after(below(restart_ms_max * 1000), [this, &node] {
-    if (!node.core) boot(node);
+    if (!node.core && !node.waiting) boot(node);
   });
 }
 
@@ -191,7 +236,9 @@ void CoreSimulator::change_members(Node& leader) {
         learners.push_back(n->id);
       }
     }
-    leader.core->change_members(voters, learners, clock(leader));
+    const bool several_are_lost = std::ranges::count_if(nodes_, [](auto& n) { return n->amnesiac; }) > 1;
+    if (!several_are_lost || survives(voters, nullptr))
+      leader.core->change_members(voters, learners, clock(leader));
   } while (chance(0.4));
   drain(leader);
 }
@@ -243,6 +290,7 @@ void CoreSimulator::tick() {
     for (const PeerWatch::Lost& lost : n->watch.lost(clock(*n))) wake_for(*n->core, lost, n->id, clock(*n));
     n->core->tick(clock(*n));
     drain(*n);
+    if (n->core && n->amnesiac && n->core->remembers()) n->amnesiac = false;
   }
   if (!calm_) trouble();
   if (!idle_) client();
@@ -257,7 +305,6 @@ void CoreSimulator::trouble() {
     if (n->core && chance(faults_.pause_a_tick)) pause(*n);
     if (n->core && chance(faults_.crash_a_tick + (leads ? faults_.leader_crash_a_tick : 0)))
       crash(*n, faults_.restart_ms_max);
-    if (n->core && n->amnesiac && n->core->remembers()) n->amnesiac = false;
     if (n->core && faults_.lost_disk_a_tick > 0 && chance(faults_.lost_disk_a_tick)) lose_disk(*n);
     if (n->core && chance(faults_.compact_a_tick)) {
       n->durable = n->machine;
@@ -465,6 +512,9 @@ void CoreSimulator::check_leader(Node& node) {
   if (leads) {
     auto [it, first] = leader_of_term_.try_emplace(node.core->term().value, node.id);
     if (!first && it->second != node.id) fail("two leaders in one term");
+    const Configuration& members = node.core->configuration();
+    for (const std::vector<NodeId>& voters : {members.voters, members.outgoing})
+      if (!voters.empty()) voters_until_[voters] = std::max(voters_until_[voters], node.core->log_end());
   }
   if (leads && !node.was_leader) {
     const EntryLog& log = node.core->log();
@@ -536,6 +586,7 @@ std::string CoreSimulator::run() {
   faults_.proposals_a_tick = 0.5;
   cut_.clear();
   run_until(end + 2'500'000);
+  if (lost_too_many_) return violation_;
   if (violation_.empty()) violation_ = settle();
   if (violation_.empty()) violation_ = settle_idle([&](i64 us) { run_until(now_us_ + us); });
   return violation_;
@@ -560,6 +611,7 @@ std::string CoreSimulator::settle_idle(const std::function<void(i64)>& run_for) 
   for (auto& n : nodes_) {
     if (!violation_.empty()) return violation_;
     if (!is_member(*n)) continue;
+    if (n->amnesiac) return fmt::format("replica {} has not recovered from the loss of its disk", n->id);
     if (!n->core->is_quiescent())
       return fmt::format("replica {} does not fall silent: leads {}, commit {}, applied {}, last {}", n->id,
                          n->core->is_leader(), n->core->commit(), n->core->applied_index(),

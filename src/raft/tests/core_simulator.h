@@ -25,7 +25,9 @@ struct Faults {
   double loss = 0.02;
   double duplication = 0.02;
   double crash_a_tick = 0.004;  // per node and tick
-  double lost_disk_a_tick = 0;  // per node and tick; only one node at a time
+  double lost_disk_a_tick = 0;  // per node and tick; only as many at once as the group survives
+  double next_disk_too = 0;     // rate at which another node loses its disk at the same moment
+  bool loses_too_many = false;  // all disks but one may be lost at once: the group may stop, but not err
   double partition_a_tick = 0.01;
   double transfer_a_tick = 0.01;
   double compact_a_tick = 0.05;
@@ -78,11 +80,19 @@ class CoreSimulator {
     PeerWatch watch{std::chrono::milliseconds(200)};
     i64 paused_until = 0;
     std::optional<Persist> persisting;
-    bool amnesiac = false;  // it has lost its disk and does not have everything again
+    bool amnesiac = false;          // it has lost its disk and does not have everything again
+    std::unique_ptr<Core> waiting;  // instead of `core` while it asks the others
     bool was_leader = false;
     LogIndex seen_commit{};
     std::map<u64, u64> read_floor;  // read id -> newest entry that was acknowledged when the read began
     std::map<u64, u64> proposed;    // index -> term; acknowledged to the client when it is applied
+  };
+  struct Inquiry {  // one round of questions of a node that has lost its disk
+    int round = 1;
+    Term term{};  // the highest of all rounds
+    std::map<NodeId, Stand> told;
+    std::vector<NodeId> amnesiacs;
+    int unanswered = 0;
   };
   struct Event {
     i64 at_us;
@@ -111,7 +121,11 @@ class CoreSimulator {
   void heard(Node& to, NodeId from, u64 boot);
   void give_empty_disk(Node& node);
   void lose_disk(Node& node);
-  bool rejoin(Node& node);
+  bool survives(const std::vector<NodeId>& voters, const Node* also_lost) const;
+  bool survives_loss_of(const Node& node) const;
+  void ask_others(Node& node, int round, Term term);
+  void hear_answer(Node& node, Inquiry& inquiry, Node& other);
+  void take_part(Node& node, std::unique_ptr<Core> core);
   void tick();
   void trouble();
   void client();
@@ -147,6 +161,9 @@ class CoreSimulator {
   u64 next_value_ = 1;
 
   // The simulator's own records.
+  std::map<std::vector<NodeId>, LogEnd>
+      voters_until_;  // the newest entry that a leader had with these voters
+  bool lost_too_many_ = false;
   std::map<u64, NodeId> leader_of_term_;
   std::map<std::pair<u64, u64>, std::string> written_;  // (index, term) -> previous term and data
   struct Commitment {

@@ -5,6 +5,7 @@
 #include <random>
 
 #include "raft/core.h"
+#include "raft/detail/witnesses.h"
 #include "wire/codec.h"
 
 namespace claudefs::raft {
@@ -311,6 +312,49 @@ TEST(Core, ARolledBackReplicaDoesNotVoteBeforeItAskedTheOthers) {
   EXPECT_FALSE(grants(core));
   core.step(message(MessageKind::vote, kA, 8, 7, 4), kStart + 1200ms);
   EXPECT_TRUE(grants(core));
+}
+
+// The voter may have lost its disk too, and given its vote in that term to another candidate.
+TEST(Core, AVoteCountsOnlyForTheStartThatAskedForIt) {
+  const auto campaign = [](Core& core) {
+    core.tick(kStart + 2s);
+    core.step(message(MessageKind::pre_vote_reply, kA, 4), kStart + 2s);
+    const std::vector<Message> sent = core.take_persist().messages;
+    core.persisted();
+    Message request = sent.back();
+    std::swap(request.from, request.to);
+    Core voter(options(), recovered({}), kStart);
+    voter.step(request, kStart + 2s);
+    Message reply = voter.take_persist().messages.at(0);
+    std::swap(reply.from, reply.to);
+    return reply;
+  };
+  Core earlier(options(), recovered({Term{3}, NodeId{}}), kStart);
+  const Message late = campaign(earlier);
+  CoreOptions restarted = options();
+  ++restarted.seed;
+  Core core(restarted, recovered({Term{3}, NodeId{}}), kStart);
+  const Message own = campaign(core);
+  core.step(late, kStart + 2s);
+  EXPECT_FALSE(core.is_leader());
+  core.step(own, kStart + 2s);
+  EXPECT_TRUE(core.is_leader());
+}
+
+// Nodes 1 and 2 have lost their disks. Together they may have committed the new configuration, or have
+// overwritten the joint one.
+TEST(Core, EachHalfOfAJointConfigurationNeedsItsWitnesses) {
+  const std::vector<NodeId> five{kSelf, kA, kB, NodeId{4}, NodeId{5}}, three{kSelf, kA, kB};
+  const auto is_blocked = [&](const Configuration& members) {
+    std::map<NodeId, Stand> told{{kA, {}}};
+    for (const NodeId node : {kB, NodeId{4}, NodeId{5}})
+      told[node] = {Term{2}, {Term{2}, LogIndex{9}}, members};
+    return !blocking_amnesiacs(told, {kA}, kSelf).empty();
+  };
+  EXPECT_FALSE(is_blocked({five, {}, {}}));
+  EXPECT_TRUE(is_blocked({three, {}, {NodeId{4}, NodeId{5}}}));
+  EXPECT_TRUE(is_blocked({three, five, {}}));
+  EXPECT_TRUE(is_blocked({five, three, {}}));
 }
 
 // Wins the election of term 4, of three members.

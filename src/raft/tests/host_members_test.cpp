@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/tests/with_mutant.h"
 #include "host_cluster.h"
+#include "raft/rejoin_obstacle.h"
 #include "seeds.h"
 
 namespace claudefs::raft::testing {
@@ -146,6 +147,22 @@ TEST(Host, ANewMemberThatDoesNotAnswerIsGivenUp) {
   EXPECT_EQ(done->error().code, Errc::timed_out);
   EXPECT_LT(cluster.world().now() - began, 30s);
   EXPECT_EQ(change(cluster, 0, {kOne, kTwo, kThree}), "");
+}
+
+TEST(Host, NoChangeBeginsThatItsNewVotersCannotCommit) {
+  HostCluster cluster(53, {}, 5);
+  start(cluster, 5, 5);
+  const int leader = cluster.leader_of(ShardId{0});
+  ASSERT_GE(leader, 0);
+  std::vector<NodeId> voters;
+  for (const int step : {0, 1, 2}) {
+    const int i = (leader + step) % 5;
+    voters.push_back(NodeId{static_cast<u16>(i + 1)});
+    if (i != leader) cluster.crash(i);
+  }
+  cluster.change_in_background(leader, ShardId{0}, voters);
+  cluster.world().run_for(5s);
+  EXPECT_TRUE(cluster.reach(&HostCluster::all_led, 4s));
 }
 
 // True if the node keeps nothing of what the groups have stored, and its log holds none of it either.
@@ -338,7 +355,72 @@ TEST(Host, TwoNodesWithoutTheirLogsWait) {
   for (int i : {0, 1}) EXPECT_FALSE(cluster.member(i).host->is_whole()) << i;
 }
 
-// The same, but one of the two has lost its state as well, and does not know that it became a member.
+// Only one intact node has the last entries.
+TEST(Host, TwoOfFiveRejoinAtOnce) {
+  for (u64 seed = 1; seed <= seeds(24); ++seed) {
+    HostCluster cluster(seed, {}, 5);
+    start(cluster, 5, 5);
+    for (int i : {3, 4}) cluster.crash(i);
+    cluster.world().run_for(2s);
+    cluster.crash(2);
+    for (int i : {0, 1}) cluster.lose_disk(i);
+    for (int i : {0, 1, 3, 4}) again(cluster, i);
+    expect_no_leader(cluster);
+    again(cluster, 2);
+    const auto whole = [&] {
+      return cluster.member(0).host->is_whole() && cluster.member(1).host->is_whole();
+    };
+    EXPECT_TRUE(comes_true(cluster, 10s, whole)) << "seed " << seed;
+    expect_all_kept(cluster);
+  }
+}
+
+TEST(Host, ThreeOfFiveWaitAndSayWhy) {
+  HostCluster cluster(51, {}, 5);
+  start(cluster, 5, 5);
+  for (int i : {0, 1, 2}) cluster.lose_disk(i);
+  for (int i : {0, 1, 2}) again(cluster, i);
+  cluster.world().run_for(4s);
+  expect_no_leader(cluster);
+  const std::string obstacle = rejoin_obstacle(*cluster.member(1).host);
+  EXPECT_TRUE(obstacle.contains("nodes 1, 2, 3 have lost their logs")) << obstacle;
+}
+
+// The third node answers first, then gets an entry, which the leader commits with the forgotten
+// acknowledgement. The leader answers last, and the entry never reaches its disk.
+TEST(Host, AnEmptyNodeLearnsOfACommitDuringItsQuestions) {
+  HostCluster cluster(52);
+  for (int i = 0; i < 3; ++i) cluster.boot(i);
+  ASSERT_TRUE(cluster.reach(&HostCluster::all_led, 5s));
+  const ShardId group{0};
+  const int leader = cluster.leader_of(group), empty = (leader + 1) % 3, third = (leader + 2) % 3;
+  const auto name = [&](int i) { return cluster.member(i).node->name(); };
+  const auto status = [&](int i) { return cluster.member(i).host->status(group); };
+  sim::World& world = cluster.world();
+  world.run_for(1s);
+  sim::FaultOptions hung;
+  hung.disk_delay_min = hung.disk_delay_max = 1min;
+  hung.crash_loses_write = 1'000'000;
+  cluster.member(leader).node->set_disk_faults(hung);
+  world.clog(name(leader), name(third), 200ms);
+  cluster.propose_at_once(leader, group, 1, 8);
+  world.run_for(20ms);
+  const LogIndex entry = status(leader).last;
+  cluster.lose_disk(empty);
+  cluster.boot(empty);
+  world.clog(name(empty), name(leader), 300ms);
+  ASSERT_TRUE(world.run_until([&] { return status(empty).term != Term{}; }, 1s));
+  ASSERT_EQ(status(leader).commit, entry);
+  world.isolate(name(third));
+  cluster.crash(leader);
+  cluster.member(leader).node->set_disk_faults(std::nullopt);
+  cluster.boot(leader);
+  ASSERT_LT(status(leader).last, entry);
+  world.run_for(4s);
+  EXPECT_EQ(cluster.leader_of(group), -1);
+}
+
+// Of two nodes without their logs, one has lost its state as well, and does not know that it became a member.
 TEST(Host, AnEmptyNodeWaitsWhileTheLongestLogNamesNoMembers) {
   HostCluster cluster(50);
   start(cluster, 2, 3);

@@ -7,6 +7,9 @@
 
 namespace claudefs::raft {
 
+// Differs between the starts of a replica, and is never 0.
+static u64 incarnation_of(const CoreOptions& options) { return options.seed | u64{1} << 63; }
+
 u64 Core::draw() {
   random_ += 0x9e3779b97f4a7c15u;
   u64 z = random_;
@@ -69,6 +72,7 @@ void Core::ask_votes(MessageKind kind, Term term, bool force) {
     message.index = log_.last();
     message.log_term = log_.last_term();
     message.force = force;
+    if (kind == MessageKind::vote) message.stamp = incarnation_of(options_);
     promise(std::move(message));
   }
 }
@@ -150,6 +154,7 @@ void Core::on_vote(const Message& message, Instant now) {
     reset_election_timer(now);
   }
   Message reply = make(MessageKind::vote_reply, message.from);
+  reply.stamp = message.stamp;
   reply.reject = !grant;
   promise(std::move(reply));
 }
@@ -163,6 +168,9 @@ void Core::on_vote_reply(const Message& message, Instant now) {
   } else if (role_ != Role::candidate) {
     return;
   }
+  // A replica that has lost its state may campaign in the same term again. Older releases echo no stamp.
+  const bool is_for_earlier_start = message.stamp != 0 && message.stamp != incarnation_of(options_);
+  if (is_for_earlier_start && !CFS_MUTANT(raft_counts_votes_of_earlier_start)) return;
   votes_[message.from] = !message.reject;
   const bool won = configuration_.quorum([&](NodeId node) {
     auto vote = votes_.find(node);

@@ -11,6 +11,7 @@ namespace {
 constexpr runtime::Duration kLookEvery{20'000'000};
 // A new member that does not answer for so long may be gone for good. It must not hold up other changes.
 constexpr runtime::Duration kSilentMost{15'000'000'000};
+constexpr runtime::Duration kQuorumAnswersWithin{2'000'000'000};
 
 Error lost(ShardId id) {
   return Error{Errc::unavailable, fmt::format("group {}: leadership was lost while its members changed", id)};
@@ -91,6 +92,26 @@ runtime::Task<Result<void>> ReactorHost::until_caught_up(Group* group, Term term
   co_return Result<void>{};
 }
 
+// A joint configuration that its new voters cannot commit stops the group, and nothing can take it back. So
+// a majority of them must answer now: that they did a moment ago is not enough.
+runtime::Task<Result<void>> ReactorHost::until_quorum_answers(Group* group, Term term, Configuration next) {
+  Core& core = group->core;
+  const runtime::Instant asked = env_.now();
+  core.wake(asked);
+  mark(*group);
+  const auto has_answered = [&](NodeId node) {
+    return node == options_.self || core.is_active(node, asked + options_.election_timeout);
+  };
+  while (!next.quorum(has_answered) && !CFS_MUTANT(raft_host_changes_without_quorum)) {
+    if (!core.is_leader() || core.term() != term || stopping_) co_return fail(lost(group->id));
+    if (env_.now() - asked >= kQuorumAnswersWithin)
+      co_return fail(Errc::timed_out,
+                     fmt::format("group {}: most of its new voters do not answer", group->id));
+    co_await env_.executor().sleep(kLookEvery);
+  }
+  co_return Result<void>{};
+}
+
 runtime::Task<Result<void>> ReactorHost::change_members(ShardId id, std::vector<NodeId> voters,
                                                         std::vector<NodeId> learners,
                                                         runtime::Duration patience) {
@@ -115,6 +136,8 @@ runtime::Task<Result<void>> ReactorHost::change_members(ShardId id, std::vector<
   target.learners = Configuration::of(std::move(learners)).voters;
   std::erase_if(target.learners, [&](NodeId node) { return wanted.is_voter(node); });
   if (core.configuration() == target) co_return Result<void>{};
+  co_await until_caught_up(group, term, joining, deadline);
+  co_await until_quorum_answers(group, term, wanted);
   // A learner that has caught up may fall behind again at once, so this needs a loop.
   bool begun = false;
   while (!begun) {

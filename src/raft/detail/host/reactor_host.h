@@ -171,6 +171,7 @@ class ReactorHost {
   void leave_groups();
   HostedGroup* find_or_adopt(ShardId id);
   runtime::Task<Result<void>> until_changed(Group* group, Term term, runtime::Instant deadline);
+  runtime::Task<Result<void>> until_quorum_answers(Group* group, Term term, Configuration next);
   runtime::Task<Result<void>> until_caught_up(Group* group, Term term, std::vector<NodeId> nodes,
                                               runtime::Instant deadline);
 

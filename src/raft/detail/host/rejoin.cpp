@@ -4,11 +4,14 @@
 #include <set>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "base/log.h"
 #include "base/mutant.h"
 #include "raft/detail/host/node_host.h"
 #include "raft/detail/membership.h"
+#include "raft/detail/witnesses.h"
+#include "raft/rejoin_obstacle.h"
 
 namespace claudefs::raft {
 
@@ -17,6 +20,7 @@ using namespace std::chrono_literals;
 namespace {
 constexpr runtime::Duration kBetweenRejoins = 200ms;
 constexpr runtime::Duration kAskTimeout = 1s;
+constexpr runtime::Duration kObstacleAfter = 5s;
 constexpr runtime::Duration kSayAgainAfter = 30s;
 // Whether this node is still a member of the groups that it waits for.
 constexpr runtime::Duration kAskAgainAfter = 15s;
@@ -50,6 +54,14 @@ void Rejoin::start() {
 }
 
 runtime::Task<void> Rejoin::stop() { return scope_.join(); }
+
+// A cluster that has not begun yet waits for its founders, which is no fault.
+std::string Rejoin::obstacle() const {
+  const bool has_cluster = !options_.waits_for || options_.waits_for().empty();
+  return has_cluster && waits_since_ && env_.now() - *waits_since_ >= kObstacleAfter ? waits_for_ : "";
+}
+
+std::string rejoin_obstacle(Host& host) { return dynamic_cast<NodeHost&>(host).rejoin().obstacle(); }
 
 void Rejoin::doubt(ShardId group, LogIndex last) {
   if (!main_.is_running() || !state_.remembers.exchange(false)) return;
@@ -85,6 +97,7 @@ runtime::Task<void> Rejoin::run() {
     Result<Survey> groups = co_await survey(std::nullopt);
     if (groups && must_ask(*groups)) {
       const bool joined = (co_await try_rejoin(*groups)).value_or(false);
+      waits_since_ = joined ? std::nullopt : std::optional(waits_since_.value_or(env_.now()));
       if (joined) groups = co_await survey(std::nullopt);
       if (!joined && env_.now() >= say_at) {
         log::warn("raft", "this node's log is new, or lost something: it takes part once " + waits_for_);
@@ -112,6 +125,13 @@ struct Rejoin::Told {
   std::map<ShardId, std::map<NodeId, Stand>> groups;
   std::vector<NodeId> forgetful;
   std::set<NodeId> silent;
+
+  // True if a quorum of `members` has answered about the group, and has its state.
+  bool has_intact_quorum(ShardId group, const Configuration& members) const {
+    return members.quorum([&](NodeId node) {
+      return groups.at(group).contains(node) && std::ranges::count(forgetful, node) == 0;
+    });
+  }
 };
 
 // Asks every node at once, because a node without memory cannot know who the members are now.
@@ -178,15 +198,17 @@ bool Rejoin::is_complete(Told& told, const Survey& groups) {
     if (members.voters.empty()) members = group.configuration;
     for (NodeId node : members.everyone()) {
       if (node == options_.self || stands.contains(node)) continue;
-      waits_for_ = told.silent.contains(node)
-                       ? to_start(node)
-                       : fmt::format("all members of shard {} are ready; node {} is not", id, node);
+      if (!told.silent.contains(node))
+        waits_for_ = fmt::format("all members of shard {} are ready; node {} is not", id, node);
+      else if (told.has_intact_quorum(id, members))
+        waits_for_ = fmt::format("{}, or run `claudefs node remove {}` if it is lost", to_start(node), node);
+      else
+        waits_for_ = to_start(node);
       return false;
     }
   }
   for (u16 id = 0; id < options_.groups; ++id) {
     const std::map<NodeId, Stand>& stands = told.groups[ShardId{id}];
-    const auto spoke = [&](NodeId node) { return stands.contains(node); };
     if (groups.contains(ShardId{id})) continue;
     const Stand newest = newest_of(stands);
     if (newest.configuration.voters.empty() && newest.end != LogEnd{}) {
@@ -194,12 +216,21 @@ bool Rejoin::is_complete(Told& told, const Survey& groups) {
           fmt::format("a node knows the members of shard {}; the one that has most of it does not", id);
       return false;
     }
-    if (told.silent.empty() || newest.configuration.quorum(spoke)) continue;
+    if (told.silent.empty() || told.has_intact_quorum(ShardId{id}, newest.configuration)) continue;
     waits_for_ = fmt::format("most members of shard {} answer; node {} at {} does not: start it", id,
                              *told.silent.begin(), parts_.address_of(*told.silent.begin()));
     return false;
   }
   return true;
+}
+
+// Returns nothing, and sets waits_for_, unless enough nodes answer. Adds newly hosted groups to `groups`.
+runtime::Task<Result<std::optional<Rejoin::Told>>> Rejoin::ask_round(Survey* groups) {
+  Told told = co_await ask_all(groups);
+  if (!co_await host_told(&told, groups)) co_return std::optional<Told>();
+  *groups = co_await survey(std::nullopt);
+  if (!is_complete(told, *groups)) co_return std::optional<Told>();
+  co_return std::optional(std::move(told));
 }
 
 // Makes what the others say the floor of every group. If that is not possible now, sets waits_for_ and
@@ -209,27 +240,31 @@ runtime::Task<Result<bool>> Rejoin::try_rejoin(Survey groups) {
     waits_for_ = std::move(other);
     co_return false;
   }
-  Told told = co_await ask_all(&groups);
-  if (!co_await host_told(&told, &groups)) co_return false;
-  groups = co_await survey(std::nullopt);
-  if (!is_complete(told, groups)) co_return false;
+  // Until a leader has answered, it may commit with an acknowledgement that this node has forgotten. A node
+  // that answered before it may lack that entry, so only a second round finds them all.
+  std::optional<Told> first = co_await ask_round(&groups);
+  if (!first) co_return false;
+  std::optional<Told> told = first;
+  if (!CFS_MUTANT(raft_host_rejoin_asks_once)) told = co_await ask_round(&groups);
+  if (!told) co_return false;
   bool untouched = true;
   std::map<unsigned, std::map<ShardId, Stand>> floors;  // by reactor
   for (const auto& [id, group] : groups) {
-    const Stand newest = newest_of(told.groups[id]);
+    Stand newest = newest_of(told->groups[id]);
+    newest.term = std::max(newest.term, newest_of(first->groups[id]).term);
     const bool is_new = newest.end == LogEnd{} && newest.term == Term{} && group.end == LogEnd{};
     floors[state_.reactor_of(id)][id] = newest;
     untouched = untouched && is_new;
-    for (NodeId node : told.forgetful) {
-      // A node that has lost its log, but not its state, may have the longest log and name no members.
-      const bool may_vote = newest.configuration.voters.empty() || newest.configuration.is_voter(node);
-      if (is_new || !may_vote) continue;
-      waits_for_ = fmt::format(
-          "node {}, whose log is new or lost something as well, has its old one back: "
-          "what both held may exist nowhere else",
-          node);
-      co_return false;
-    }
+    if (is_new) continue;
+    std::vector<NodeId> lost = blocking_amnesiacs(told->groups[id], told->forgetful, options_.self);
+    if (lost.empty()) continue;
+    lost.push_back(options_.self);
+    std::ranges::sort(lost);
+    waits_for_ = fmt::format(
+        "more replicas of shard {} are intact: nodes {} have lost their logs, and what they held may exist "
+        "nowhere else. Put their original disks back, or restore the cluster from a backup",
+        id, fmt::join(lost, ", "));
+    co_return false;
   }
   for (auto& [index, of_reactor] : floors) {
     const ReactorHost::Question<void> rejoin = [others = std::move(of_reactor)](ReactorHost& host) {

@@ -25,6 +25,7 @@ class Rejoin {
   // image.
   void doubt(ShardId group, LogIndex last);
   runtime::Task<Result<net::TypedReply<StandReply>>> answer(NodeId peer);
+  std::string obstacle() const;  // see rejoin_obstacle()
 
  private:
   using Survey = ReactorHost::Survey;
@@ -34,6 +35,7 @@ class Rejoin {
   runtime::Task<Result<Survey>> survey(std::optional<NodeId> forgetful);
   bool must_ask(const Survey& groups) const;
   runtime::Task<Result<bool>> try_rejoin(Survey groups);
+  runtime::Task<Result<std::optional<Told>>> ask_round(Survey* groups);
   runtime::Task<Told> ask_all(const Survey* groups);
   runtime::Task<void> ask_one(Told* told, NodeId node);
   runtime::Task<Result<bool>> host_told(const Told* told, const Survey* groups);
@@ -48,6 +50,7 @@ class Rejoin {
   NodeState& state_;
   bool takes_part_;        // false: this node may have forgotten what others count on
   std::string waits_for_;  // what was missing at the last try
+  std::optional<runtime::Instant> waits_since_;
   runtime::Scope scope_;
 };
 
