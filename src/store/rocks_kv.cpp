@@ -63,7 +63,7 @@ Error error_of(const rocksdb::Status& status, const std::string& directory) {
                                "; if the cluster has other nodes, stop this node, empty its data directory "
                                "and let it rejoin the cluster"};
   if (status.IsIncomplete()) return {kColdRead, {}};
-  if (status.IsNoSpace()) return {Errc::no_space, text};
+  if (status.IsNoSpace()) return {Errc::no_space, text + "; its disk is full: free some space there"};
   if (status.IsIOError() &&
       (message.starts_with("lock hold by current process") || message.starts_with("While lock file: ")))
     return {Errc::locked, text + "; another process uses it"};

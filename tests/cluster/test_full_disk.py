@@ -1,10 +1,13 @@
-"""Other data fill the disk that the nodes lie on: df and status say so, no server dies, and all goes on afterwards."""
+"""Other data fill the disk that the nodes lie on: df and status say so, no server dies, and all goes on afterwards.
+
+A node that starts on the full disk names it.
+"""
 import os
 import time
 
-from lib import IS_ROOT, Playground, Skip, call, check, must, wait_for
+from lib import IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, must, wait_for
 
-SCENARIO = {"area": "space", "limit": 60, "gate": True}
+SCENARIO = {"area": "space", "limit": 120, "gate": True}
 
 
 def fill(path):
@@ -46,4 +49,17 @@ def fill_and_free(pg, others):
         f.flush()
         os.fsync(f.fileno())
     check([pg.node_pid(n) for n in (1, 2, 3)] == pids, "a server died of the full disk")
+    start_on_full_disk(pg, others)
     return status["alerts"][0]
+
+
+def start_on_full_disk(pg, others):
+    pg.kill(1)
+    fill(others)
+    done = call([claudefs(), "server", "--cluster", pg.cluster_file, "--node", "1", "--data", pg.data(1)], 30,
+                env=clean_environment(pg.work))
+    last = done.err.strip().splitlines()[-1]
+    check(done.code > 0 and pg.data(1) in last and "disk is full" in last, f"exit status {done.code}: {last}")
+    os.unlink(others)
+    pg.start(1)
+    pg.wait_whole(30)

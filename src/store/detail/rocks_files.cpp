@@ -100,6 +100,18 @@ class FileKeyProvider final : public rocksdb::EncryptionProvider {
   const CipherPtr cipher_;
 };
 
+// RocksDB's logger goes on writing after an error, which fails an assertion in builds that have them. So on a
+// full disk its lines are dropped.
+class InfoLogFile final : public rocksdb::FSWritableFileOwnerWrapper {
+ public:
+  using FSWritableFileOwnerWrapper::Append;
+  using FSWritableFileOwnerWrapper::FSWritableFileOwnerWrapper;
+  IOStatus Append(const rocksdb::Slice& data, const IOOptions& options, IODebugContext* debug) override {
+    target()->Append(data, options, debug).PermitUncheckedError();
+    return IOStatus::OK();
+  }
+};
+
 class RocksFiles final : public rocksdb::FileSystemWrapper {
  public:
   explicit RocksFiles(CipherPtr cipher)
@@ -132,6 +144,11 @@ class RocksFiles final : public rocksdb::FileSystemWrapper {
   }
   IOStatus NewWritableFile(const std::string& path, const FileOptions& options,
                            std::unique_ptr<FSWritableFile>* out, IODebugContext* debug) override;
+  // The default opens its file through NewWritableFile().
+  IOStatus NewLogger(const std::string& path, const IOOptions& options, std::shared_ptr<rocksdb::Logger>* out,
+                     IODebugContext* debug) override {
+    return FileSystem::NewLogger(path, options, out, debug);  // NOLINT(bugprone-parent-virtual-call)
+  }
   // Appending after a torn tail would use a key stream twice.
   IOStatus ReopenWritableFile(const std::string& path, const FileOptions& options,
                               std::unique_ptr<FSWritableFile>* out, IODebugContext* debug) override {
@@ -201,6 +218,7 @@ IOStatus RocksFiles::NewWritableFile(const std::string& path, const FileOptions&
   IOStatus status = layer(key).NewWritableFile(path, options, out, debug);
   if (status.ok() && is_manifest(path))
     *out = std::make_unique<ManifestFile>(*this, path, key, std::move(*out));
+  if (status.ok() && path.ends_with("/LOG")) *out = std::make_unique<InfoLogFile>(std::move(*out));
   return status;
 }
 
