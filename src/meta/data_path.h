@@ -13,7 +13,7 @@ namespace claudefs::meta {
 inline constexpr u32 kDataPathLevel = 4;
 
 // As a min_client_level: older clients are still refused, but nobody writes homed names. It is the only way
-// to a lower level, and the leader returns to kDataPathLevel after a while.
+// to a lower level: the leader then goes on to 1 if the cluster is empty, and else back to kDataPathLevel.
 inline constexpr u32 kHomesPausedLevel = 3;
 // A writer of homed names has a map of at most this age.
 inline constexpr std::chrono::seconds kHomesConfirmedWithin{2};

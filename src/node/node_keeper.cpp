@@ -34,7 +34,9 @@ constexpr u16 kNodesMost = 65535;
 constexpr runtime::Duration kLookAtEmptyEvery = 3s;  // at the nodes that are to go
 // For so long nothing was seen there, before a node goes. Whoever still writes to it has heard by then.
 constexpr runtime::Duration kEmptyFor = 12s;
-constexpr runtime::Duration kMaxHomesPause = 1min;
+// All nodes have the map by then, and each writer of homed names has either stored its chunks or seen the
+// pause.
+constexpr runtime::Duration kHomesPause = meta::kHomesConfirmedWithin + 2s;
 constexpr std::size_t kNodesLeast = 3;  // fewer survive no failure
 
 std::string maintenance_hint(const std::vector<NodeId>& maintained) {
@@ -65,10 +67,10 @@ Task<void> NodeKeeper::keep(ShardId shard) {
   if (shard != ShardId{0}) co_return;
   runtime::Instant look_at = service_.env().now();
   empty_since_.clear();
-  paused_since_.reset();
+  pause_.reset();
   for (;;) {
     runtime::report_outcome("node_list", co_await keep_once(shard).result());
-    runtime::report_outcome("min_client", co_await end_abandoned_pause(shard).result());
+    runtime::report_outcome("min_client", co_await finish_pause(shard).result());
     if (service_.env().now() >= look_at) {
       runtime::report_outcome("node_removal", co_await take_off_empty(shard).result());
       look_at = service_.env().now() + kLookAtEmptyEvery;
@@ -92,16 +94,23 @@ Task<Result<void>> NodeKeeper::keep_once(ShardId shard) {
   co_return Result<void>();
 }
 
-// The command that has paused homes may have been killed.
-Task<Result<void>> NodeKeeper::end_abandoned_pause(ShardId shard) {
-  if (nodes_->map().min_client_level != meta::kHomesPausedLevel) {
-    paused_since_.reset();
-    co_return Result<void>();
+// A pause of homes is the request to admit older clients. They are admitted if the cluster is still empty
+// after it.
+Task<Result<void>> NodeKeeper::finish_pause(ShardId shard) {
+  const NodeMap paused = current(shard);
+  if (paused.min_client_level != meta::kHomesPausedLevel) co_return Result<void>();
+  // With another epoch, the pause may have ended and begun again.
+  if (!pause_ || pause_->epoch != paused.epoch) pause_ = Pause{paused.epoch, service_.env().now()};
+  if (service_.env().now() - pause_->since < kHomesPause) co_return Result<void>();
+  bool stores_data = false;
+  const std::vector<cluster::ShardView> shards = sight_.map().shards;
+  for (const cluster::ShardView& each : shards) {
+    const data::StorageSummaryReply summary = co_await service_.call_op(each.shard, data::StorageSummary());
+    stores_data = stores_data || summary.segments != 0 || summary.chunks != 0;
   }
-  if (!paused_since_) paused_since_ = service_.env().now();
-  if (service_.env().now() - *paused_since_ < kMaxHomesPause) co_return Result<void>();
-  co_await edit_map(shard, [](NodeMap& map) {
-    if (map.min_client_level == meta::kHomesPausedLevel) map.min_client_level = meta::kDataPathLevel;
+  if (CFS_MUTANT(node_admits_older_clients_over_data)) stores_data = false;
+  co_await edit_map(shard, [&](NodeMap& map) {
+    if (map.epoch == paused.epoch) map.min_client_level = stores_data ? meta::kDataPathLevel : 1;
   });
   co_return Result<void>();
 }

@@ -36,7 +36,7 @@ class NodeKeeper {
  private:
   runtime::Task<Result<void>> keep_once(ShardId shard);
   runtime::Task<Result<void>> take_off_empty(ShardId shard);
-  runtime::Task<Result<void>> end_abandoned_pause(ShardId shard);
+  runtime::Task<Result<void>> finish_pause(ShardId shard);
   runtime::Task<bool> is_empty(NodeId node);
   runtime::Task<Result<void>> check_goes_without(NodeId node, std::vector<NodeId> maintained);
   Result<void> check_others(const cluster::NodeMap& map, NodeId node) const;
@@ -50,7 +50,11 @@ class NodeKeeper {
   const std::shared_ptr<cluster::NodeList> nodes_;
   const Sight sight_;
   std::map<NodeId, runtime::Instant> empty_since_;  // nodes that are to go
-  std::optional<runtime::Instant> paused_since_;    // see meta::kHomesPausedLevel
+  struct Pause {                                    // see meta::kHomesPausedLevel
+    u64 epoch = 0;
+    runtime::Instant since;
+  };
+  std::optional<Pause> pause_;
 };
 
 // Makes `service` run all this. The keeper lives as long as its tasks.

@@ -90,14 +90,13 @@ def older_client(work):
              f"{pg.directory}/older.log"]
     refused = call(mount)
     check(refused.code != 0 and "upgrade this client" in refused.err, f"a new cluster answers: {refused.err}")
-    began = time.monotonic()
+    log = Path(pg.node_directory(1), "log")
+    changes = log.read_text().count("the list of nodes has changed")
     with subprocess.Popen([claudefs(), "cluster", "min-client", "any", "--cluster", pg.cluster_file],
                           env=clean_environment(pg.work), stdout=subprocess.DEVNULL) as change:
-        time.sleep(2)
+        wait_for(lambda: log.read_text().count("the list of nodes has changed") > changes, 30, "the pause", 0.05)
         change.kill()
-    if time.monotonic() - began < 4:  # it waits so long for writers before it admits anybody
-        check(call(mount).code != 0, "an interrupted change has admitted an older client")
-    pg.admit_older_clients()
+    wait_for(lambda: "any" in admin(pg, "cluster min-client").out, 30, "the cluster to finish the interrupted change")
     must(mount)
     content = noise("older", 12 * MIB)
     write(f"{pg.mount}/before", content)

@@ -15,7 +15,7 @@ using namespace std::chrono_literals;
 using runtime::Task;
 
 constexpr runtime::Duration kMapsFollowWithin = 4s;  // nodes and active clients have a changed map by then
-static_assert(kMapsFollowWithin >= meta::kHomesConfirmedWithin + 2s);
+constexpr runtime::Duration kPauseEndsWithin = 2min;
 
 Task<Result<void>> check_no_older_client(Context* context) {
   const std::vector<cluster::NodeView> nodes = context->router.map().nodes;
@@ -50,14 +50,28 @@ Task<Result<void>> change_data_path(Context* context, meta::SetDataPath change) 
   co_return Result<void>();
 }
 
-// A writer may use homes for a few seconds more, so older clients are admitted only if the cluster is still
-// empty after that. An interruption leaves them refused.
+// The cluster finishes the change by itself, so this only waits for the outcome.
 Task<Result<void>> admit_older_clients(Context* context) {
   co_await check_stores_nothing(context);
   co_await change_data_path(context, {.min_client_level = meta::kHomesPausedLevel});
-  const Result<void> still_empty = co_await check_stores_nothing(context).result();
-  co_await change_data_path(context, {.min_client_level = still_empty ? 1 : meta::kDataPathLevel});
-  co_return still_empty;
+  runtime::Executor& executor = context->env.executor();
+  const runtime::Instant deadline = executor.now() + kPauseEndsWithin;
+  for (;;) {
+    co_await context->router.refresh();
+    if (context->router.map().min_client_level != meta::kHomesPausedLevel) break;
+    if (executor.now() >= deadline)
+      co_return fail(Errc::timed_out,
+                     "the cluster finishes the change once all shards answer: see `claudefs status`");
+    co_await executor.sleep(250ms);
+  }
+  if (context->router.map().min_client_level > meta::kHomesPausedLevel) {
+    co_await check_stores_nothing(context);
+    co_return fail(Errc::conflict,
+                   "older clients are still refused: another change came between, or the nodes run 0.4.0. "
+                   "Upgrade them, and repeat the command");
+  }
+  co_await executor.sleep(kMapsFollowWithin);
+  co_return Result<void>();
 }
 
 Reply set_min_client(Context* context, Call call) {

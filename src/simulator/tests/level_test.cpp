@@ -64,21 +64,31 @@ TEST_F(Levels, three_releases_rise_to_what_all_can_read) {
   EXPECT_TRUE(stage.reach("the newest level", 1min, [&] { return all_at(kNewestFormat); }));
 }
 
-TEST(MinClient, falls_only_during_a_pause_of_homes_which_ends_by_itself) {
-  FileRig rig{ClusterOptions()};
-  const auto set = [&](u32 level) { return rig.call(ShardId{0}, meta::SetDataPath{level}).has_value(); };
-  const auto level_after = [&](runtime::Duration time) {
+struct MinClient : ::testing::Test {
+  bool set(u32 level) { return rig.call(ShardId{0}, meta::SetDataPath{level}).has_value(); }
+  u32 level_after(runtime::Duration time) {
     rig.world.run_for(time);
     cluster::Router& router = rig.machines.back().mount->router();
     EXPECT_TRUE(rig.run(router.refresh()));
     return router.map().min_client_level;
-  };
+  }
+  FileRig rig{ClusterOptions()};
+};
+
+TEST_F(MinClient, falls_only_after_a_pause_of_homes_which_the_cluster_finishes) {
   EXPECT_FALSE(set(1));
   ASSERT_TRUE(set(meta::kHomesPausedLevel));
-  EXPECT_EQ(level_after(10s), meta::kHomesPausedLevel);
-  EXPECT_EQ(level_after(1min), meta::kDataPathLevel);
-  ASSERT_TRUE(set(meta::kHomesPausedLevel) && set(1) && set(meta::kHomesPausedLevel));
+  EXPECT_EQ(level_after(3s), meta::kHomesPausedLevel);
+  for (const auto& server : rig.cluster.servers()) rig.cluster.restart_server(*server);
+  EXPECT_EQ(level_after(30s), 1u);
+  ASSERT_TRUE(set(meta::kHomesPausedLevel));
   EXPECT_EQ(level_after(2min), 1u);
+}
+
+TEST_F(MinClient, stays_if_data_arrives_during_the_pause) {
+  ASSERT_TRUE(set(meta::kHomesPausedLevel));
+  rig.write("file", noise_for("file", 1_MiB));
+  EXPECT_EQ(level_after(30s), meta::kDataPathLevel);
 }
 
 struct LevelsFrom : Levels, ::testing::WithParamInterface<u32> {};
