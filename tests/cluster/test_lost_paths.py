@@ -1,13 +1,15 @@
 """A node's directories or logs vanish while it runs: it says so, and acknowledges nothing that a restart would lose."""
+import json
 import os
 import signal
 import subprocess
 from pathlib import Path
 
-from lib import Playground, call, check, claudefs, clean_environment, must, noise, stop_process, wait_for
+from lib import IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, must, noise, stop_process, wait_for
+from strips import strips
 from test_several_disks import Node
 
-SCENARIO = {"area": "disks", "limit": 400, "gate": ["unused_disk", "replaced"]}
+SCENARIO = {"area": "disks", "limit": 600, "gate": ["unused_disk", "replaced"]}
 
 
 def wait_for_loss(pg, path):
@@ -62,6 +64,51 @@ def replaced(work):
     pg.destroy()
 
 
+def covered(work):
+    """Another file system is mounted over the directory. The strips below it are neither damaged nor repaired."""
+    if not IS_ROOT:
+        raise Skip("needs root, to mount a file system")
+    pg = Playground(work, "covered", nodes=1, size="1GiB").up()
+    pg.wait_level()
+    check(is_stored(f"{pg.mount}/file", noise("covered", 8 << 20)), "the write fails")
+    must(["mount", "-t", "tmpfs", "none", pg.data(1)])
+    try:
+        scrub = call([claudefs(), "scrub", "--cluster", pg.cluster_file, "--json"], 120, env=clean_environment(work))
+        check(json.loads(scrub.out)["found"] == 0, f"scrub says {scrub.out}")
+        wait_for_loss(pg, pg.data(1))
+    finally:
+        pg.kill(1)
+        must(["umount", pg.data(1)])
+    check("was deleted" not in Path(pg.node_directory(1), "log").read_text(), "the node takes its arena for deleted")
+    pg.start(1)
+    pg.wait_whole(60)
+    pg.destroy()
+
+
+def single_strip(work):
+    """`shards` has one strip, and is moved away and then into another node's directory. The strip survives both."""
+    owner, other = (Playground(work, name, nodes=1, size="1GiB").up() for name in ("owner", "other"))
+    owner.wait_level()
+    content = noise("single", 300_000)
+    check(is_stored(f"{owner.mount}/file", content), "the write fails")
+    wait_for(lambda: len(strips(owner.data(1))) == 1, 60, "the only strip")
+    shards, foreign = Path(owner.data(1), "shards"), Path(other.data(1), "shards")
+    other.down()
+    must(["rm", "-r", foreign])
+    shards.rename(foreign)
+    wait_for(lambda: owner.status()["nodes"][0]["disk_fault"], 30, "a failed disk")
+    owner.kill(1)
+    refused = call([claudefs(), "server", "--cluster", other.cluster_file, "--node", "1", "--data", other.data(1)], 30,
+                   env=clean_environment(work))
+    check("belongs to another data directory" in refused.err, f"the other node says: {refused.err}")
+    foreign.rename(shards)
+    owner.start(1)
+    owner.wait_whole(60)
+    with owner.fresh_mount() as fresh:
+        check(Path(fresh, "file").read_bytes() == content, "the file has changed")
+    owner.destroy()
+
+
 def parts_of_the_fast_device(work):
     """The other nodes continue, and fill the emptied node again."""
     pg = Playground(work, "parts", size="1GiB", fast_size="512MiB").up()
@@ -98,6 +145,6 @@ def backing_file(work):
 
 
 def run(context):
-    for step in (unused_disk, replaced, parts_of_the_fast_device, backing_file):
+    for step in (unused_disk, replaced, covered, single_strip, parts_of_the_fast_device, backing_file):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, context.work, limit=300)

@@ -97,6 +97,20 @@ TEST(Scrub, KeepsDamagedShardsOfASegmentThatIsNotSealedYet) {
   EXPECT_TRUE(store.contains(key));
 }
 
+// A store that has failed holds no shard any more.
+TEST(Scrub, DamageIsNotRepairedByTheFailureOfItsDisk) {
+  ServiceRig rig(1);
+  const StoredChunks stored = rig.store(noises(60, 60'000, 1));
+  rig.world.run_for(20s);
+  const std::size_t planted = damage_every_segment(rig, stored, 1);
+  rig.scrub_now();
+  rig.world.run_for(10s);
+  ASSERT_EQ(rig.scrubbed().found, planted);
+  rig.node(1).shards.shards.clear();
+  rig.world.run_for(60s);
+  EXPECT_EQ(rig.scrubbed().repaired, 0u);
+}
+
 // Damage without a good copy stays found and is not repaired.
 TEST(Scrub, AClusterOfOneCanOnlySaySo) {
   ServiceRig rig(1);

@@ -17,6 +17,7 @@
 
 #include "base/pieces.h"
 #include "runtime/detail/iovecs.h"
+#include "runtime/pinned_directories.h"
 
 namespace claudefs::runtime::detail {
 
@@ -257,8 +258,12 @@ Task<Result<void>> UringFile::do_punch_hole(Shared state, u64 offset, u64 length
 Task<Result<bool>> UringFile::do_is_at_its_path(Shared state) {
   struct stat own{}, named{};
   int error = 0;
+  // A file is still in its pinned directory if that was moved or covered. Only the directory itself has left.
+  PathAt at = pinned_at(state->path);
+  if (at.path == "." || at.path == "./") at = {AT_FDCWD, state->path};
   co_await state->offload.run([&] {
-    if (::stat(state->path.c_str(), &named) < 0 || ::fstat(state->file->get(), &own) < 0) error = errno;
+    if (::fstatat(at.directory, at.path.c_str(), &named, 0) < 0 || ::fstat(state->file->get(), &own) < 0)
+      error = errno;
   });
   if (error == ENOENT || error == ENOTDIR) co_return false;
   if (error != 0) co_return fail_errno(error, "look at " + state->path);

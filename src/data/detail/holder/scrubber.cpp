@@ -179,10 +179,13 @@ void Scrubber::note_verified(u64 bytes) {
 }
 
 // Counts damage that is over. When a segment was repaired, its old shard was removed here or written again;
-// when it was sealed, its journal copy was dropped.
+// when it was sealed, its journal copy was dropped. A shard that is merely gone, as with a failed disk, is
+// repaired only once its segment does without it.
 void Scrubber::settle() {
   std::erase_if(bad_shards_, [this](const auto& bad) {
-    const bool is_over = !shards_.contains(bad.first) || !handlers_.is_bad(bad.first);
+    const bool is_missed =
+        bad.second.counted && !bad.second.unneeded && !CFS_MUTANT(data_scrub_takes_loss_for_repair);
+    const bool is_over = !handlers_.is_bad(bad.first) || (!shards_.contains(bad.first) && !is_missed);
     if (is_over && bad.second.counted) ++status_.repaired;
     return is_over;
   });
