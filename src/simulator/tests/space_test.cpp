@@ -56,8 +56,10 @@ Task<void> save_until_full(client::FileSystem* files, std::string prefix, Names*
 }
 
 struct Space : ::testing::Test {
-  static ClusterOptions options() {
+  explicit Space(u64 seed = 0) : cluster(options(seed)) {}
+  static ClusterOptions options(u64 seed) {
     ClusterOptions out;
+    out.seed = seed;
     out.shards = 2;
     out.clients = 0;
     out.trash = out.tls = true;
@@ -153,11 +155,16 @@ struct Space : ::testing::Test {
                               &cluster::Alert::kind) != 0;
   }
 
-  Cluster cluster{options()};
+  Cluster cluster;
   std::deque<ExtraMachine> machines;
 };
 
-TEST_F(Space, many_clients_fill_the_cluster_and_no_accepted_write_is_lost) {
+struct CrowdedSpace : Space, ::testing::WithParamInterface<u64> {
+  CrowdedSpace() : Space(GetParam()) {}
+};
+INSTANTIATE_TEST_SUITE_P(Seeds, CrowdedSpace, ::testing::Range(u64{0}, u64{5}));
+
+TEST_P(CrowdedSpace, many_clients_fill_the_cluster_and_no_accepted_write_is_lost) {
   while (machines.size() < 12) add_mount();
   const u64 promised = run(files().usage()).value().free_bytes;
   EXPECT_FALSE(alerts_full());
