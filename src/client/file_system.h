@@ -193,13 +193,14 @@ class FileSystem {
 
   // Attributes.
   Task<Result<Inode>> get_attributes(InodeId inode);
-  // From now on, a directory that several clients are changing costs no request. Lookups and get_attributes()
-  // then estimate its times and size, may omit its parent, and show one link (is_estimate).
-  void share_directories();
+  // From now on, lookups and get_attributes() may ask only a few fragments of a split directory while it is
+  // being changed. They then estimate its times and size, omit its parent, and show one link (is_estimate).
+  void allow_estimates();
   Task<Result<Inode>> get_exact_attributes(InodeId inode);
   // Up to 1024 regular files, with one request to each shard. Nothing for one that needs get_attributes().
   Task<std::vector<std::optional<LeasedFile>>> leased_files(std::vector<InodeId> inodes);
   Task<Result<Inode>> set_attributes(InodeId inode, AttributeChange change);
+  KernelSize kernel_size(InodeId file) const;
   Task<Result<Buffer>> get_xattr(InodeId inode, std::string name, Caller caller = {});  // no_data: not set
   Task<Result<std::vector<std::string>>> list_xattrs(InodeId inode, Caller caller = {});
   Task<Result<void>> set_xattr(InodeId inode, std::string name, Buffer value, meta::XattrMode mode,
@@ -255,6 +256,9 @@ class FileSystem {
                                         CallId call = {});
   // Entries after `after_cookie` (0: from the start), without "." and "..".
   Task<Result<DirectoryPage>> read_directory(HandleId handle, u64 after_cookie, bool with_attributes);
+  // Older releases hand a directory over without its opener. Then its first reader must be named instead.
+  bool lacks_opener(HandleId handle) const;
+  void set_opener(HandleId handle, Caller caller);
   // The name of an entry that equals `name` except for case. The directory is read again only after another
   // client has changed it. Errors: not_found; unsupported (the system has no C.UTF-8 locale).
   Task<Result<std::string>> find_name_ignoring_case(InodeId directory, std::string name, Caller caller);

@@ -54,6 +54,9 @@ struct Handover {
   std::map<InodeId, SnapshotInode> snapshot_ids{};  // sent at the end too
   std::map<InodeId, Name> names{};                  // likewise: of open files, for a replay
   std::vector<meta::SnapshotRef> write_through;     // snapshots that are being taken; MountHandover sends it
+  // Likewise: who must still be allowed to read each open directory. A handle is missing if that is not
+  // known.
+  std::map<HandleId, std::optional<Caller>> openers{};
   static auto fields(auto& self) {
     return field_list(self.session, self.last_request, self.key, self.last_handle, self.files,
                       self.directories, self.removed, self.kernel_knows);

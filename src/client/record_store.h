@@ -49,7 +49,7 @@ enum class RecordKind : u8 {
   write_through,
   allowance,
   quota_reserve,  // the body is the file's ID as a number
-  shown_time,     // the body is the ID of a shared directory or fragment as a number
+  failed_write,   // of the FUSE session
   count,
 };
 

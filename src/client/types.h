@@ -50,6 +50,12 @@ struct Opened {
   bool keep_cache = false;
 };
 
+// What is certain about the kernel's size of a file at the moment when a write fails.
+struct KernelSize {
+  u64 at_least = 0;
+  u64 current_under = 0;  // the write lease under which it covers all bytes but that write's; 0: none
+};
+
 // Changes the fields that are set.
 struct AttributeChange {
   std::optional<u16> mode;
@@ -64,6 +70,9 @@ struct AttributeChange {
   HandleId handle;  // one that is open for writing gives the right to change the size
   Caller caller;
   CallId call = {};
+  // Linux may have sent this size by itself, to undo a failed write. Then it must remove no other bytes:
+  // busy.
+  std::optional<KernelSize> after_failed_write = {};
 };
 
 struct NewNode {
@@ -145,7 +154,7 @@ class LockWait {
   virtual bool cancelled() const = 0;
 };
 
-// See FileSystem::share_directories(). Any other directory has two links or more, or none.
+// See FileSystem::allow_estimates(). Any other directory has two links or more, or none.
 inline bool is_estimate(const Inode& inode) { return inode.type == FileType::directory && inode.nlink == 1; }
 
 struct LeaseStats {
@@ -156,8 +165,6 @@ struct LeaseStats {
   InodeId last_recalled{};
   u64 range_writes = 0;  // buffered under range leases
   u64 returned_in_bulk = 0;
-  u64 shared_held = 0;     // directories and fragments
-  u64 shared_changes = 0;  // creates and unlinks under delegated names
 };
 
 // Totals of inodes that were fetched before an application asked for them.

@@ -1,5 +1,5 @@
-// Shared leases on a directory that several clients change, and the delegation of single names in it:
-// docs/architecture/shared-directories.md. Kinds are on the wire: never renumber.
+// The shared leases and delegated names of release 0.4.0, which leaders now refuse or recall:
+// docs/architecture/shared-directories.md#older-releases. Kinds are on the wire: never renumber.
 #pragma once
 
 #include "meta/bulk_recall.h"
@@ -9,9 +9,8 @@
 namespace claudefs::meta {
 
 inline constexpr u32 kSharedDirectoryLevel = 4;
-inline constexpr std::size_t kMaxDelegatedNames = 4096;  // of one session in one directory or fragment
 
-// Grants a shared lease. With a name it is also a Lookup, and may delegate that name.
+// Asks for a shared lease. With a name it is also a Lookup, and asks for that name.
 struct ShareDirectory {
   static constexpr u16 kKind = 0x0156;
   struct Reply {

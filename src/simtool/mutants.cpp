@@ -29,6 +29,7 @@ struct UnitTest {
 };
 constexpr UnitTest kUnitTests[] = {
     {"replay_", "test_simulator", "OutageJobs.the_oracle_notices_seeded_bugs"},
+    {"recovery_drops_outcome", "test_client", "RecoveryTest.*", true},
     {"recovery_forgets_snapshot", "test_simulator", "Names/KilledMount.*", true},
     {"recovery_hides_error", "test_simulator", "Names/KilledMount.*", true},
     {"recovery_keeps_quota", "test_simulator", "Names/KilledMount.*", true},
@@ -39,7 +40,8 @@ constexpr UnitTest kUnitTests[] = {
     {"fuse_serves_crashing_request", "test_access_fuse", "FuseRecoveryTest.*", true},
     {"range_leases_", "test_simulator", "SharedFiles.*", true},
     {"bulk_recall_", "test_client", "BulkRecallTest.*", true},
-    {"sharing_", "test_client", "SharedLeasesTest.*:SplitSharedLeasesTest.*", true},
+    {"sharing_estimates_when_idle", "test_simulator", "SharedDirectoryJobs.the_oracle_notices_seeded_bugs"},
+    {"sharing_", "test_client", "*ContestedDirectoryTest.*", true},
     {"snapshot_", "test_simulator", "SnapshotJobs.*", true},
     {"feed_", "test_simulator", "SnapshotJobs.*", true},
     {"site_mixes_journals", "test_simulator", "TwoSites.keep_a_journal*", true},
@@ -70,6 +72,7 @@ constexpr UnitTest kUnitTests[] = {
     {"meta_ignores_preconditions", "test_access_s3", "S3Fencing.*", true},
     {"client_forgets_failed_write_back", "test_client", "FileSystemTest.ALostWriteIsTold*", true},
     {"client_takes_late_size_for_truncation", "test_client", "KernelFilesTest.a_late_reply*", true},
+    {"client_obeys_rollback", "test_access_fuse", "FailedWriteTest.*", true},
     {"client_loan_keeps_writes", "test_client", "Loans.*", true},
     {"data_batch_without_hook", "test_data", "Homes.ACopyIsFound*", true},
     {"data_home_claim_ignored", "test_data", "Homes.ConcurrentWriters*", true},

@@ -34,7 +34,7 @@ Kernel::Kernel(sim::Node& machine, client::FileSystem& files, bool keeps)
       keeps_(keeps),
       random_(machine.world().seed(), "kernel", machine.index()) {
   if (keeps_) files_.set_kernel(this);
-  if (keeps_) files_.share_directories();
+  if (keeps_) files_.allow_estimates();
   if (runtime::reactors_of(machine).count() < 3) return;
   borrowers_ = runtime::PerReactor<client::Borrower>::create(
       machine, nullptr, [table = files_.lending().begin(*this)](runtime::Env& env, const auto&) {

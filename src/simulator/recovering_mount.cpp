@@ -77,7 +77,7 @@ Task<void> RecoveringMount::boot() {
   is_started_ = true;
   client::FileSystem& files = process_.mount->files();
   files.set_kernel(this);
-  files.share_directories();
+  files.allow_estimates();
   if (files.is_recovering()) {
     if (is_killing_ && random_.chance(300'000)) kill_after(any_delay(11));
     std::vector<InodeId> kernel_has(known_.begin(), known_.end());

@@ -3,13 +3,11 @@
 #include <algorithm>
 #include <set>
 
-#include "meta/shared_directory.h"
-
 namespace claudefs::simulator {
 using namespace std::chrono_literals;
 namespace {
 
-constexpr u64 kSharingPrograms = 3, kSharingBursts = 4, kTurnsInBurst = 40;
+constexpr u64 kSharingPrograms = 3, kSharingBursts = 4, kTurnsInBurst = 40, kTickets = 16;
 
 }  // namespace
 
@@ -30,37 +28,80 @@ SharedDirectoryJob::~SharedDirectoryJob() {
 
 runtime::Task<void> SharedDirectoryJob::run(Program* self) {
   runtime::Executor& executor = self->machine.node->executor();
-  while (!has_level(cluster_, meta::kSharedDirectoryLevel)) co_await executor.sleep(1s);
-  const bool is_older = self == &programs_.back();
+  const bool is_gateway = self == &programs_.back();
   const auto names = self->random.chance(800'000) ? client::NameSync::fast : client::NameSync::sync;
   client::ClusterMount::Settings settings = cluster_.mount_settings(meta::kDefaultVolumeName, names);
   settings.files.replay = self->random.chance(300'000);
   self->machine.mount = co_await mount_at(self->machine.node, std::move(settings));
-  if (!is_older) self->files().share_directories();
+  if (!is_gateway) self->files().allow_estimates();
   while (directory_ == InodeId{}) {
     co_await executor.sleep(100ms);
-    if (!is_older) continue;
+    if (!is_gateway) continue;
     const client::NewNode node{
         .parent = meta::kRootInode, .name = fmt::format("{}-{}", name_, ++serial_), .mode = 0755};
     const Result<client::Inode> made = co_await self->files().make_directory(node).result();
+    for (u64 ticket = 0; made && ticket < kTickets; ++ticket) {
+      const client::NewNode file{.parent = made->id, .name = fmt::format("ticket{}", ticket), .mode = 0644};
+      has_failures_ |= !co_await self->files().make_node(file).result();
+    }
     if (made && co_await self->files().sync_all().result()) directory_ = made->id;
   }
   for (u64 burst = 1; burst <= kSharingBursts; ++burst) {
-    for (++arrived_; arrived_ < burst * kSharingPrograms;) co_await executor.sleep(20ms);
-    for (u64 left = is_older ? kTurnsInBurst / 10 : kTurnsInBurst; left != 0; --left) {
-      (void)co_await turn(self).result();
-      co_await executor.sleep(self->random.between_times(0ms, is_older ? 100ms : 3ms));
+    co_await barrier(self, &arrived_, burst);
+    for (u64 left = is_gateway ? kTurnsInBurst / 10 : kTurnsInBurst; left != 0; --left) {
+      const Result<void> done = co_await turn(self).result();
+      has_failures_ |= !done && done.error().code != Errc::exists && done.error().code != Errc::not_found;
+      co_await executor.sleep(self->random.between_times(0ms, is_gateway ? 100ms : 3ms));
       if (self->random.between(1, 200) == 1) self->machine.node->pause(self->random.between_times(1s, 20s));
     }
-    (void)co_await list(self).result();
+    co_await barrier(self, &stopped_, burst);
+    (void)co_await compare_times(self, burst).result();
   }
-  local_changes_ += self->files().lease_stats().shared_changes;
   for (++finished_; finished_ < kSharingPrograms;) co_await executor.sleep(100ms);
   while (!co_await confirm_session(self).result()) co_await executor.sleep(1s);
   if (++confirmed_ == kSharingPrograms) judge_suspicions();
   while (confirmed_ < kSharingPrograms) co_await executor.sleep(100ms);
   (void)co_await self->machine.mount->stop().result();
   ++ended_;
+}
+
+runtime::Task<void> SharedDirectoryJob::barrier(Program* self, u64* arrivals, u64 burst) {
+  for (++*arrivals; *arrivals < burst * kSharingPrograms;) co_await self->machine.node->executor().sleep(2ms);
+}
+
+auto SharedDirectoryJob::compare_times(Program* self, u64 burst) -> Task<void> {
+  for (int round = 0; round < 2; ++round) {
+    std::vector<Author> everybody;
+    for (Program& program : programs_) everybody.push_back({&program, 0});
+    co_await stat(self);
+    const meta::Time now = self->shown.value().modified;
+    if (settled_.try_emplace(burst, now).first->second != now && !has_failures_)
+      suspicions_.push_back({std::move(everybody), "the directory's mtime moves although nobody changes it"});
+    if (round == 0) co_await list(self);
+  }
+  co_return Result<void>();
+}
+
+Term SharedDirectoryJob::term() {
+  Term out{};
+  for (const auto& server : cluster_.servers())
+    if (const meta::ShardMachine* machine = cluster_.machine(*server, directory_.shard()))
+      out = std::max(out, machine->applied_term());
+  return out;
+}
+
+// Counts only changes that follow each other, so that the leader sees the same turns.
+void SharedDirectoryJob::note_change(Program* self, runtime::Instant began) {
+  if (self == last_turn_.program || began < last_turn_.ended) return;
+  const Change change{self, began, cluster_.world().now(), term()};
+  turns_ = change.term == last_turn_.term && change.ended - last_turn_.began < 60ms ? turns_ + 1 : 0;
+  last_turn_ = change;
+}
+
+// Stricter than the leader's rule. That counts each fragment by itself, so the directory must be whole.
+bool SharedDirectoryJob::is_contested() {
+  return cluster_.options().split_at == 0 && turns_ >= 12 && term() == last_turn_.term &&
+         cluster_.world().now() - last_turn_.began < 500ms;
 }
 
 // Afterwards the program knows whether a shard of the directory has expired its session.
@@ -80,8 +121,8 @@ auto SharedDirectoryJob::turn(Program* self) -> Task<void> {
   co_await stat(self);
   const u64 choice = self->random.between(0, 99);
   if (choice < 2) co_return co_await list(self).result();
-  if (choice < 10) co_return co_await claim(self).result();
-  if (choice < 35 && !self->own.empty()) co_return co_await remove(self).result();
+  if (choice < 20) co_return co_await claim(self).result();
+  if (choice < 40 && !self->own.empty()) co_return co_await remove(self).result();
   if (choice < 50 && serial_ > 4) {
     co_await look_up(self, fmt::format("f{}", serial_ + 1 - self->random.between(0, 4)));
     co_return Result<void>();
@@ -127,7 +168,9 @@ auto SharedDirectoryJob::create(Program* self, std::string name) -> Task<void> {
   client::FileSystem& files = self->files();
   if (self->random.chance(800'000)) co_await look_up(self, name);
   const client::NewNode node{.parent = directory_, .name = name, .mode = 0644};
+  const runtime::Instant began = cluster_.world().now();
   const client::Opened file = co_await files.create_file(node, {.write = true});
+  note_change(self, began);
   (void)co_await files.write(file.handle, 0, Buffer::copy_of(name)).result();
   co_return co_await files.release(file.handle).result();
 }
@@ -137,7 +180,9 @@ auto SharedDirectoryJob::remove(Program* self) -> Task<void> {
   self->own.pop_front();
   co_await look_up(self, name);
   File& file = files_.at(name) = {{self, self->session()}, false};
+  const runtime::Instant began = cluster_.world().now();
   co_await self->files().unlink(directory_, name, {});
+  note_change(self, began);
   file.since = ++clock_;
   co_return Result<void>();
 }
@@ -145,12 +190,25 @@ auto SharedDirectoryJob::remove(Program* self) -> Task<void> {
 // A replay would put a lost claim into a recovery directory.
 auto SharedDirectoryJob::claim(Program* self) -> Task<void> {
   if (self->files().options().replay) co_return Result<void>();
-  const std::string name =
-      fmt::format("claim{}", winners_.size() - self->random.between(0, winners_.empty() ? 0 : 1));
-  const Author author{self, self->session()};
-  co_await create(self, name);
-  if (const auto [first, is_first] = winners_.emplace(name, author); !is_first)
-    suspicions_.push_back({{first->second, author}, name + " has two winners"});
+  const u64 number = claims_ - self->random.between(0, claims_ == 0 ? 0 : 1);
+  const bool by_unlink = number % 2 == 1 && number / 2 < kTickets;
+  const std::string name = by_unlink ? fmt::format("ticket{}", number / 2) : fmt::format("claim{}", number);
+  std::vector<Author> excuse{{self, self->session()}};
+  const bool was_contested = is_contested();
+  if (by_unlink)
+    co_await self->files().unlink(directory_, name, {});
+  else
+    co_await self->files().make_node({.parent = directory_, .name = name, .mode = 0644});
+  claims_ = std::max(claims_, number + 1);
+  if (was_contested && is_contested()) {
+    excuse.clear();
+    ++contested_claims_;
+    if (self->random.chance(300'000)) self->machine.node->pause(15s);
+  }
+  if (const auto [first, is_first] = winners_.emplace(name, excuse); !is_first) {
+    excuse.insert(excuse.end(), first->second.begin(), first->second.end());
+    suspicions_.push_back({std::move(excuse), name + " has two winners"});
+  }
   co_return Result<void>();
 }
 

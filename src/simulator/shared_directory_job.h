@@ -1,8 +1,10 @@
-// Three programs create and remove files in one directory in bursts. The last one's mount takes no shared
-// lease, like an older release. The promise, unless the session that made the change has expired:
-//  - A completed create or unlink is seen by every later lookup and listing, and an exclusive create has one
-//  winner.
+// Three programs create and remove files in one directory in bursts, and pause at random. The promises:
+//  - In a directory that they change in turn, an exclusive create or an unlink has one winner, even if that
+//    winner's session expires.
+// The others hold unless the session that made a change has expired:
+//  - The same for any directory, and a completed change is seen by every later lookup and listing.
 //  - For each program the directory's mtime never runs backwards, and differs from every estimate before.
+//  - Between two bursts all programs see one mtime.
 #pragma once
 
 #include <deque>
@@ -20,7 +22,7 @@ class SharedDirectoryJob {
   SharedDirectoryJob& operator=(const SharedDirectoryJob&) = delete;
 
   bool has_ended() const { return ended_ == programs_.size(); }
-  u64 local_changes() const { return local_changes_; }
+  u64 contested_claims() const { return contested_claims_; }
 
  private:
   template <class T>
@@ -38,6 +40,11 @@ class SharedDirectoryJob {
   struct Author {
     Program* program = nullptr;
     u64 session = 0;
+  };
+  struct Change {
+    Program* program = nullptr;
+    runtime::Instant began{}, ended{};
+    Term term{};
   };
   struct File {
     Author by;
@@ -57,6 +64,11 @@ class SharedDirectoryJob {
   Task<void> create(Program* self, std::string name);
   Task<void> remove(Program* self);
   Task<void> claim(Program* self);
+  runtime::Task<void> barrier(Program* self, u64* arrivals, u64 burst);
+  Task<void> compare_times(Program* self, u64 burst);
+  void note_change(Program* self, runtime::Instant began);
+  Term term();
+  bool is_contested();
   Task<void> list(Program* self);
   void judge(const std::string& name, bool is_seen, u64 began);
   Task<void> confirm_session(Program* self);
@@ -68,10 +80,15 @@ class SharedDirectoryJob {
   std::deque<Program> programs_;
   InodeId directory_{};
   std::map<std::string, File> files_;
-  std::map<std::string, Author> winners_;
+  std::map<std::string, std::vector<Author>> winners_;  // with the session whose end would excuse another
+  std::map<u64, meta::Time> settled_;                   // the mtime after each burst
+  Change last_turn_;
+  u64 turns_ = 0;              // changes in quick succession, each by another program than the one before
+  bool has_failures_ = false;  // a change may be applied at any time
   std::vector<Suspicion> suspicions_;
-  u64 clock_ = 0, serial_ = 0, local_changes_ = 0;
-  std::size_t arrived_ = 0, finished_ = 0, confirmed_ = 0, ended_ = 0;
+  u64 clock_ = 0, serial_ = 0, claims_ = 0, contested_claims_ = 0;
+  u64 arrived_ = 0, stopped_ = 0;
+  std::size_t finished_ = 0, confirmed_ = 0, ended_ = 0;
 };
 
 }  // namespace claudefs::simulator

@@ -1,6 +1,7 @@
 """Quotas of users, groups and the volume on two mounts: refused in write(2) and creat(2), never passed, also with a server killed; report agrees with du."""
 import errno
 import json
+import mmap
 import os
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -139,6 +140,37 @@ def recall_during_a_wait(pg, second):
     check(b"session has expired" not in log.read_bytes()[logged:], "the mount was fenced")
 
 
+def refused_direct_write(pg, second):
+    """Linux truncates a file to its cached size after a failed direct write. A program's own truncation looks the same."""
+    dave, block = 60004, mmap.mmap(-1, MIB)
+
+    def refused(fd, offset):
+        try:
+            os.pwrite(fd, block, offset)
+        except OSError as error:
+            return error.errno == errno.EDQUOT
+        return False
+
+    for name, flags in (("direct", os.O_RDWR | os.O_DIRECT), ("write-only", os.O_WRONLY)):
+        there = Path(second, name)
+        fd = os.open(Path(pg.mount, name), flags | os.O_CREAT)
+        os.fchown(fd, dave, -1)
+        os.pwrite(fd, block, 0)
+        os.fsync(fd)
+        with open(there, "ab") as other:
+            other.write(b"x" * MIB)
+            os.fsync(other.fileno())
+        quota(pg, "set", "--user", dave, "--bytes", 2 * MIB)
+        check(refused(fd, 2 * MIB), f"a {name} write beyond the quota is taken")
+        check(there.read_bytes()[MIB:] == b"x" * MIB, f"a refused {name} write removes another mount's bytes")
+        check(refused(fd, 2 * MIB), f"a second {name} write beyond the quota is taken")
+        os.ftruncate(fd, MIB)
+        check(there.stat().st_size == MIB, f"ftruncate after a refused {name} write has no effect")
+        os.close(fd)
+        quota(pg, "clear", "--user", dave)
+        there.unlink()
+
+
 def run(context):
     pg = Playground(context.work, nodes=3, size="512MiB").up()
     second = pg.mount_again()
@@ -233,5 +265,6 @@ def run(context):
     quota(pg, "clear")
     check("no user" in quota(pg, "set", "--user", "nobody-of-that-name", "--bytes", "1M", code=1).err, "a wrong name")
     recall_during_a_wait(pg, second)
+    refused_direct_write(pg, second)
     pg.fsck()
     return "%s of %s; %d inodes of 30; the volume took %s of 4 MiB more" % (mib(now["bytes"]), mib(limit), made, mib(taken))

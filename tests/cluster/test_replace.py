@@ -12,8 +12,8 @@ from pathlib import Path
 
 import trees
 from bad_cluster import one_line
-from lib import (Failure, Playground, call, check, claudefs, clean_environment, living, must, note, stop_process, tail,
-                 wait_for)
+from lib import (IS_ROOT, Failure, Playground, call, check, claudefs, clean_environment, living, must, note,
+                 stop_process, tail, wait_for)
 
 SCENARIO = {"area": "client", "limit": 300, "gate": True}
 
@@ -290,11 +290,28 @@ def cached_metadata(pg):
         check(not (here / f"file-{n}").exists(), "a remote rename is not seen")
 
 
+def unread_directory(pg):
+    """The servers check the right to list a directory at its first read, also if a handover comes between."""
+    if not IS_ROOT:
+        return
+    Path(pg.mount, "private").mkdir(0o700)
+    squashed = pg.mount_again("squashed", options="root_squash")
+    fd = os.open(Path(squashed, "private"), os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        must([claudefs(), "mount", "--replace", squashed], 60, env=clean_environment(pg.work))
+        with contextlib.suppress(PermissionError):
+            os.listdir(fd)
+            raise Failure("a squashed root lists a private directory")
+    finally:
+        os.close(fd)
+
+
 def run(context):
     pg = Playground(context.work).up()
     context.steps.run("under_load", under_load, context, pg, limit=context.pick(200, 200, 1200))
     context.steps.run("shared_file", shared_file, context, pg, limit=context.pick(200, 200, 600))
     context.steps.run("changing_files", changing_files, context, pg, limit=context.pick(200, 200, 600))
     context.steps.run("cached_metadata", cached_metadata, pg, limit=200)
+    context.steps.run("unread_directory", unread_directory, pg, limit=120)
     for bad_moment in (two_at_once, command_is_killed, new_process_is_killed, comes_too_late, times_out):
         context.steps.run(bad_moment.__name__, survives, pg, bad_moment, limit=120)

@@ -23,11 +23,19 @@ struct KernelState {
     std::string name;
     static auto fields(auto& self) { return field_list(self.inode, self.parent, self.name); }
   };
+  struct Writer {
+    InodeId inode{};
+    u64 handle = 0;
+    u32 thread = 0;
+    auto operator<=>(const Writer&) const = default;
+    static auto fields(auto& self) { return field_list(self.inode, self.handle, self.thread); }
+  };
   Buffer init;  // the kernel's first request: what it can do
   std::vector<Known> known;
   std::vector<Directory> directories;
-  std::vector<Buffer> waiting;   // requests that were read, but not answered
-  PassthroughState passthrough;  // MountHandover sends it at its end
+  std::vector<Buffer> waiting;          // requests that were read, but not answered
+  PassthroughState passthrough;         // MountHandover sends it at its end
+  std::vector<Writer> failed_writes{};  // likewise: see FailedWrites
   static auto fields(auto& self) { return field_list(self.init, self.known, self.directories, self.waiting); }
 };
 

@@ -60,10 +60,8 @@ void collect_client(client::ClusterMount& client, const access::fuse::SessionSta
           "Writes to shared files that were buffered under range leases.", leases.range_writes);
   counter("claudefs_leases_returned_in_bulk_total", "Leases on closed files that bulk recalls took.",
           leases.returned_in_bulk);
-  gauge("claudefs_shared_leases_held", "Directories and fragments on which this client holds a shared lease.",
-        leases.shared_held);
-  counter("claudefs_shared_directory_changes_total",
-          "Creates and unlinks in shared directories that ran locally.", leases.shared_changes);
+  gauge("claudefs_shared_leases_held", "Always 0: only release 0.4.0 has shared leases.", 0);
+  counter("claudefs_shared_directory_changes_total", "Always 0: only release 0.4.0 has shared leases.", 0);
   const net::Stats rpc = client.rpc_stats();
   counter("claudefs_io_reactor_bytes_total", "Bytes that I/O reactors sent or received.", rpc.bulk_bytes);
   counter("claudefs_tls_bypassed_bytes_total", "Bytes of encrypted strips sent or received outside TLS.",

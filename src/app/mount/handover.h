@@ -55,15 +55,15 @@ struct MountHandover {
   bool recovers = true;
   bool waits_for_users = false;
   static auto fields(auto& self) {
-    return field_list(self.refused, self.cluster_file, self.seeds, self.volume, self.mount_point,
-                      self.metrics_address, self.cache_bytes, self.dirty_bytes, self.cache_directory,
-                      self.disk_cache_bytes, self.squash_root, self.keep_removed, self.access_times,
-                      self.names, self.valid_ns, self.kernel_writeback, self.log_file, self.log_level,
-                      self.pid_file, self.files, self.kernel, self.metrics, self.files.past_cache,
-                      self.files.keep_access_time, self.allows_idmap, self.files.snapshot_ids, self.tracing,
-                      self.reactors, self.kernel_tls, self.passthrough, self.kernel.passthrough,
-                      self.transport, self.birth, self.files.names, self.pinning.cpus,
-                      self.pinning.numa_nodes, self.recovers, self.waits_for_users, self.files.write_through);
+    return field_list(
+        self.refused, self.cluster_file, self.seeds, self.volume, self.mount_point, self.metrics_address,
+        self.cache_bytes, self.dirty_bytes, self.cache_directory, self.disk_cache_bytes, self.squash_root,
+        self.keep_removed, self.access_times, self.names, self.valid_ns, self.kernel_writeback, self.log_file,
+        self.log_level, self.pid_file, self.files, self.kernel, self.metrics, self.files.past_cache,
+        self.files.keep_access_time, self.allows_idmap, self.files.snapshot_ids, self.tracing, self.reactors,
+        self.kernel_tls, self.passthrough, self.kernel.passthrough, self.transport, self.birth,
+        self.files.names, self.pinning.cpus, self.pinning.numa_nodes, self.recovers, self.waits_for_users,
+        self.files.write_through, self.files.openers, self.kernel.failed_writes);
   }
 };
 

@@ -19,7 +19,7 @@ State::State(FileSystem::Parts parts, Options given)
       session(common, parts.router, std::move(parts.make_chunk_io), leases, leaders,
               {[this](SessionId expired) { session_ended(expired); }, [this] { volume_ended(); }}),
       allowances(common, session, leaders),
-      held(common, session, leases, leaders, allowances, scans, shared),
+      held(common, session, leases, leaders, allowances, scans),
       names(common, session, leases, fragments),
       listings(leases),
       read_times(common, session, leases),
@@ -31,10 +31,9 @@ State::State(FileSystem::Parts parts, Options given)
       gate(env, parts.router, nullptr),
       prefetch(common, scans, session, leases, files, held, reader, listings, names, gate),
       write_back(common, session, files, leases, leaders, kernel, write_leases, held, allowances),
-      lease_session(common, parts.rpc, parts.pushes, session, leases, lease_clock, leaders, files, shared,
-                    inherited),
+      lease_session(common, parts.rpc, parts.pushes, session, leases, lease_clock, leaders, files, inherited),
       recalls(common, parts.pushes, session, leases, lease_clock, kernel, files, purge_guard, write_leases,
-              write_back, held, promises, shared, inherited),
+              write_back, held, promises, inherited),
       replayer(
           common, session, names,
           {std::bind_front(&State::report_conflict, this), std::bind_front(&State::report_lost_locks, this),
@@ -146,7 +145,6 @@ void State::drop_leases() {
   leaders.forget_all();  // first, so that no lease is trusted any more
   leases.drop_all();
   lease_session.session_ended();
-  shared.session_ended();
 }
 
 }  // namespace claudefs::client

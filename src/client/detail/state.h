@@ -60,7 +60,6 @@ class State {
   ClusterSession session;
   Allowances allowances;
   ScanDetector scans{env};
-  SharedLeases shared{common, session, leases, leaders, fragments};
   Delegations held;
   Names names;
   ListingCache listings;

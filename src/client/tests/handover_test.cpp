@@ -119,6 +119,29 @@ TEST_F(HandoverTest, the_old_process_goes_on_if_the_new_one_fails) {
   EXPECT_TRUE(lock(b, there, 1));
 }
 
+TEST_F(HandoverTest, an_unread_directory_is_still_checked) {
+  const NewNode secret{.parent = meta::kRootInode, .name = "secret", .mode = 0700};
+  const InodeId directory = cluster.run(b, b.fs->make_directory(secret))->id;
+  const Caller stranger{.uid = 7};
+  const HandleId denied = *cluster.run(a, a.fs->open_directory(directory, stranger));
+  const HandleId allowed = *cluster.run(a, a.fs->open_directory(directory));
+  const HandleId of_older_release = *cluster.run(a, a.fs->open_directory(directory, stranger));
+  Handover handover = hand_over(a);
+  handover.openers.erase(of_older_release);
+  SharedCluster::Client& next = cluster.add_client("next", {}, handover);
+  const auto lists = [&](HandleId handle) {
+    return cluster.run(next, next.fs->read_directory(handle, 0, false)).has_value();
+  };
+  EXPECT_FALSE(lists(denied));
+  EXPECT_TRUE(lists(allowed));
+  EXPECT_FALSE(next.fs->lacks_opener(allowed));
+  ASSERT_TRUE(next.fs->lacks_opener(of_older_release));
+  EXPECT_FALSE(hand_over(next).openers.contains(of_older_release));
+  next.fs->take_back();
+  next.fs->set_opener(of_older_release, stranger);
+  EXPECT_FALSE(lists(of_older_release));
+}
+
 TEST_F(HandoverTest, open_files_keep_their_names) {
   const Opened file = create(a, "db");
   ASSERT_TRUE(lock(a, file.handle, 1));

@@ -157,12 +157,6 @@ Task<Result<HandleId>> FileSystem::open_directory(InodeId directory, Caller call
                                                   CallId call) {
   if (const HandleId earlier = state_->recovery.take_handle(call, directory); earlier != HandleId{})
     co_return earlier;
-  // tar fails if a directory's times differ before and after it has read it. The listing reports any error.
-  const auto may_be_shared = [this](InodeId place) { return state_->shared.may_be_shared(place); };
-  if (may_be_shared(directory) ||
-      std::ranges::any_of(state_->names.fragments().of(directory), may_be_shared, &meta::Fragment::inode))
-    if (const Result<Inode> exact = co_await get_exact_attributes(directory).result())
-      state_->shared.note_opened(*exact);
   const HandleId handle = state_->files.next_handle();
   DirectoryHandle opened;
   opened.inode = directory;
@@ -172,6 +166,18 @@ Task<Result<HandleId>> FileSystem::open_directory(InodeId directory, Caller call
   state_->directories.handles.emplace(handle, std::move(opened));
   state_->recorder.handle_changed(handle);
   co_return handle;
+}
+
+bool FileSystem::lacks_opener(HandleId handle) const {
+  const auto found = state_->directories.handles.find(handle);
+  return found != state_->directories.handles.end() && found->second.lacks_opener;
+}
+
+void FileSystem::set_opener(HandleId handle, Caller caller) {
+  DirectoryHandle& directory = state_->directories.handles.at(handle);
+  directory.opener = state_->session.known_as(std::move(caller));
+  directory.lacks_opener = false;
+  state_->recorder.handle_changed(handle);
 }
 
 Task<Result<DirectoryPage>> FileSystem::read_directory(HandleId handle, u64 after_cookie,
@@ -205,13 +211,7 @@ Task<Result<DirectoryPage>> FileSystem::read_directory(HandleId handle, u64 afte
 Task<Result<void>> FileSystem::fsync_directory(HandleId handle) {
   const auto found = state_->directories.handles.find(handle);
   if (found == state_->directories.handles.end()) co_return fail(Errc::stale, "unknown directory handle");
-  const InodeId directory = found->second.inode;
-  // This recalls the shared leases, so the other clients commit their entries too.
-  if (state_->shared.may_be_shared(directory)) {
-    const Result<Inode> recalled = co_await get_exact_attributes(directory).result();
-    if (!recalled && recalled.error().code != Errc::stale) co_return fail(recalled.error());
-  }
-  co_return co_await state_->held.flush(directory).result();
+  co_return co_await state_->held.flush(found->second.inode).result();
 }
 
 void FileSystem::release_directory(HandleId handle) {

@@ -1,6 +1,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "client/detail/state.h"
+#include "meta/fragment_attributes.h"
 
 namespace claudefs::client {
 
@@ -11,16 +12,66 @@ constexpr runtime::Duration kBusyDirectoryFor = std::chrono::seconds(1);
 
 namespace {
 
-Task<void> ask_fragment(State* state, InodeId fragment, Result<meta::InodeReply>* out) {
+using FragmentReply = Result<meta::FragmentAttributesReply>;
+
+Task<void> ask_fragment(State* state, InodeId fragment, FragmentReply* out) {
   if (const Inode* known = state->leases.attributes(fragment)) {
-    *out = meta::InodeReply{*known};
+    *out = meta::FragmentAttributesReply{{*known}};
     co_return;
   }
   const u64 started = state->leases.now();
-  *out = co_await state->session.ask(fragment.shard(), meta::GetAttributes(fragment)).result();
+  meta::of_fragment::GetAttributes get;
+  get.inode = fragment;
+  *out = co_await state->session.ask(fragment.shard(), std::move(get)).result();
   if (!*out) co_return;
+  state->session.server_clock().saw((*out)->inode.changed);
   state->leases.learn_attributes(started, (*out)->inode);
-  state->shared.note_attributes((*out)->inode);
+}
+
+void note_shown(State& state, InodeId directory, meta::Time changed) {
+  const meta::Time* const last = state.directories.last_shown.peek(directory);
+  state.directories.last_shown.put(directory, last == nullptr ? changed : std::max(*last, changed), 1);
+}
+
+Inode show_split(State& state, const Inode& directory) {
+  note_shown(state, directory.id, directory.changed);
+  return state.files.present(directory);
+}
+
+// A time that is not later than the last one would hide a change, and one that was set is not an entry's.
+std::optional<Inode> estimate_from(State& state, InodeId directory, const FragmentReply& reply) {
+  if (!reply || !reply->is_changing || reply->inode.modified != reply->inode.changed) return std::nullopt;
+  const meta::Time* const last = state.directories.last_shown.peek(directory);
+  if (last == nullptr || reply->inode.changed <= *last) return std::nullopt;
+  Inode out = reply->inode;
+  out.id = directory;
+  out.parent = {};
+  out.flags = (out.flags & ~u32{meta::kIsFragment}) | meta::kIsSplit;
+  out.size *= state.names.fragments().of(directory).size() + 1;
+  out.nlink = 1;
+  return show_split(state, out);
+}
+
+// Linux asks twice before each create, which must not cost a request to every fragment. While a change is
+// under way, the exact times would be outdated at once, so any fragment that has one can stand for the
+// directory. Asks up to half of the fragments without a lease, in rounds that double.
+Task<std::optional<Inode>> estimate_busy_directory(State* state, InodeId directory) {
+  std::vector<InodeId> unknown;
+  for (const meta::Fragment& fragment : state->names.fragments().of(directory))
+    if (state->leases.attributes(fragment.inode) == nullptr) unknown.push_back(fragment.inode);
+  std::size_t left = unknown.size() / 2;
+  std::size_t next = left == 0 ? 0 : state->env.random().between(0, unknown.size() - 1);
+  for (std::size_t count = 1; left != 0; left -= count, count = std::min(2 * count, left)) {
+    std::vector<FragmentReply> replies(count);
+    std::vector<Task<void>> questions;
+    questions.reserve(count);
+    for (FragmentReply& reply : replies)
+      questions.push_back(ask_fragment(state, unknown[next++ % unknown.size()], &reply));
+    co_await runtime::join_all(state->env.executor(), std::move(questions));
+    for (const FragmentReply& reply : replies)
+      if (std::optional<Inode> estimate = estimate_from(*state, directory, reply)) co_return estimate;
+  }
+  co_return std::nullopt;
 }
 
 // Asks for all fragments of a split directory at once. Returns nothing if some have changed meanwhile or are
@@ -28,11 +79,15 @@ Task<void> ask_fragment(State* state, InodeId fragment, Result<meta::InodeReply>
 Task<Result<std::optional<Inode>>> ask_fragments(State& state, InodeId directory, int round) {
   if (round > 2) co_await state.env.executor().sleep(round * std::chrono::milliseconds(2));
   meta::ReadFragments::Reply all = co_await state.names.ask_fragments(directory);
-  std::vector<Result<meta::InodeReply>> replies(all.fragments.size());
+  std::vector<FragmentReply> replies(all.fragments.size());
   std::vector<Task<void>> questions;
   for (std::size_t i = 0; i < replies.size(); ++i)
     questions.push_back(ask_fragment(&state, all.fragments[i].inode, &replies[i]));
   co_await runtime::join_all(state.env.executor(), std::move(questions));
+  // No process of this mount has shown a later time, so the next round may estimate.
+  note_shown(state, directory, all.inode.changed);
+  for (const FragmentReply& reply : replies)
+    if (reply) note_shown(state, directory, reply->inode.changed);
   if (round < kRounds) {
     if (all.fragments.empty()) co_return std::optional<Inode>();
     if (std::optional<Inode> merged = state.leases.merged(directory)) co_return merged;
@@ -42,7 +97,7 @@ Task<Result<std::optional<Inode>>> ask_fragments(State& state, InodeId directory
     if (busy_until == nullptr || state.env.now() >= *busy_until) co_return std::optional<Inode>();
   }
   state.directories.busy_until.put(directory, state.env.now() + kBusyDirectoryFor, 1);
-  for (const Result<meta::InodeReply>& reply : replies) {
+  for (const FragmentReply& reply : replies) {
     if (!reply && reply.error().code == Errc::stale && round < 2 * kRounds) co_return std::optional<Inode>();
     if (!reply) co_return fail(reply.error());
     merge_fragment(all.inode, reply->inode);
@@ -56,7 +111,7 @@ Task<bool> ask_changed_fragment(State* state, InodeId directory) {
   std::erase_if(unknown,
                 [&](InodeId part) { return part == directory || state->leases.attributes(part) != nullptr; });
   if (unknown.size() != 1) co_return false;
-  Result<meta::InodeReply> reply;
+  FragmentReply reply;
   co_await ask_fragment(state, unknown.front(), &reply);
   co_return true;
 }
@@ -64,11 +119,6 @@ Task<bool> ask_changed_fragment(State* state, InodeId directory) {
 Task<Result<Inode>> exact_or_estimated(State& state, InodeId inode, bool may_estimate) {
   const KernelTrust::Question question(state.kernel, inode);
   for (int round = 1;; ++round) {
-    if (const std::optional<Inode> estimate = may_estimate ? state.shared.estimate(inode) : std::nullopt) {
-      ++state.leases.counts().answered_here;
-      co_return state.files.present(*estimate);
-    }
-    if (state.shared.owes_time(inode)) co_await state.shared.time_committed(inode);
     co_await state.leases.settled(inode);
     if (const Inode* known = state.leases.attributes(inode)) {
       state.scans.on_cached(ScanKind::stat, inode);
@@ -76,11 +126,12 @@ Task<Result<Inode>> exact_or_estimated(State& state, InodeId inode, bool may_est
       co_return state.files.present(*known);
     }
     if (const std::optional<Inode> known = state.leases.merged(inode)) {
-      state.shared.note_attributes(*known);
       ++state.leases.counts().answered_here;
-      co_return state.files.present(*known);
+      co_return show_split(state, *known);
     }
-    if (may_estimate && co_await state.shared.join(inode)) continue;
+    if (may_estimate && state.names.fragments().is_split(inode))
+      if (std::optional<Inode> estimate = co_await estimate_busy_directory(&state, inode))
+        co_return *estimate;
     if (round == 1 && state.names.fragments().is_split(inode) && co_await ask_changed_fragment(&state, inode))
       continue;
     if (round == 1 && co_await state.prefetch.on_attribute_miss(inode)) continue;
@@ -89,14 +140,11 @@ Task<Result<Inode>> exact_or_estimated(State& state, InodeId inode, bool may_est
     const u64 started = state.leases.now();
     const Result<meta::InodeReply> reply = co_await state.session.ask(inode.shard(), std::move(get)).result();
     if (reply && state.kernel.asked_since(inode, started) && round < kRounds) continue;
-    if (reply) state.shared.note_attributes(reply->inode);
     if (reply && is_split(reply->inode)) {
       state.leases.learn_attributes(started, reply->inode);
-      if (may_estimate && co_await state.shared.join(inode)) continue;
       const std::optional<Inode> merged = co_await ask_fragments(state, inode, round);
       if (!merged) continue;
-      state.shared.note_attributes(*merged);
-      co_return state.files.present(*merged);
+      co_return show_split(state, *merged);
     }
     if (reply) co_return state.files.learn(started, reply->inode);
     const auto removed = state.directories.removed.find(inode);
@@ -109,9 +157,7 @@ Task<Result<Inode>> exact_or_estimated(State& state, InodeId inode, bool may_est
 }  // namespace
 
 Task<Result<Inode>> FileSystem::get_attributes(InodeId inode) {
-  const bool may_estimate =
-      meta::may_be_directory(inode) && state_->shared.is_enabled() && !is_in_snapshot(inode);
-  return exact_or_estimated(*state_, inode, may_estimate);
+  return exact_or_estimated(*state_, inode, state_->directories.may_estimate && !is_in_snapshot(inode));
 }
 
 Task<Result<Inode>> FileSystem::get_exact_attributes(InodeId inode) {

@@ -115,6 +115,7 @@ Task<Result<Handover>> FileSystem::hand_over() {
   }
   for (const auto& [number, directory] : state.directories.handles) {
     out.directories.push_back({number, directory.inode});
+    if (!directory.lacks_opener) out.openers[number] = directory.opener;
     if (directory.keep_access_time) out.keep_access_time.push_back(number);
   }
   std::ranges::sort(out.keep_access_time);
@@ -181,6 +182,9 @@ Task<Result<void>> FileSystem::adopt_files(Handover from) {
   for (const Handover::Directory& directory : from.directories) {
     DirectoryHandle& handle = state.directories.handles[directory.handle];
     handle.inode = directory.inode;
+    const auto opener = from.openers.find(directory.handle);
+    handle.lacks_opener = opener == from.openers.end();
+    if (!handle.lacks_opener) handle.opener = opener->second;
     state.recorder.handle_changed(directory.handle);
     handle.keep_access_time = std::ranges::binary_search(from.keep_access_time, directory.handle);
   }

@@ -42,7 +42,6 @@ void State::start_background_work() {
 Task<Result<void>> FileSystem::stop() {
   state_->lender.end();
   Result<void> synced = co_await sync_all().result();
-  if (synced) co_await state_->shared.commit_all_times();
   state_->stopping.set();
   state_->lender.end();  // wakes its task
   state_->scope.stop_accepting();
@@ -77,7 +76,7 @@ void FileSystem::set_kernel(KernelCaches* kernel) {
     if (file->writers != 0) state_->kernel.files().inherit_writer(inode);
   state_->kernel.inherit(state_->kernel.known());
 }
-void FileSystem::share_directories() { state_->shared.enable(); }
+void FileSystem::allow_estimates() { state_->directories.may_estimate = true; }
 
 runtime::Duration FileSystem::give_attributes(InodeId inode) {
   if (is_in_snapshot(inode)) {
@@ -92,7 +91,6 @@ bool FileSystem::is_past_cache(HandleId handle) const {
 }
 std::optional<u32> FileSystem::flags_under_lease(InodeId inode) const {
   const Inode* known = state_->leases.own_attributes(inode);
-  if (const SharedLeases::Lease* shared = state_->shared.covering(inode)) known = &shared->inode;
   return known == nullptr ? std::nullopt : std::optional<u32>(known->flags);
 }
 runtime::Duration FileSystem::give_name(InodeId parent, const std::string& name, InodeId inode) {
@@ -114,9 +112,8 @@ ChangeCounts FileSystem::changes() const {
 PrefetchStats FileSystem::prefetch_stats() const { return state_->scans.budget().stats(); }
 LeaseStats FileSystem::lease_stats() const {
   const LeaseCounts& counts = state_->leases.counts();
-  return {state_->leases.size(),   counts.recalls,        counts.answered_here,
-          counts.sessions_lost,    counts.last_recalled,  counts.range_writes,
-          counts.returned_in_bulk, state_->shared.size(), state_->shared.steps()};
+  return {state_->leases.size(), counts.recalls,      counts.answered_here,   counts.sessions_lost,
+          counts.last_recalled,  counts.range_writes, counts.returned_in_bulk};
 }
 
 }  // namespace claudefs::client

@@ -24,6 +24,21 @@ meta::SetAttributes operation_of(InodeId inode, const AttributeChange& change) {
   return set;
 }
 
+// The three functions below concern the truncation by which Linux undoes a failed write:
+// docs/architecture/kernel.md#failed-writes. It asks for the size that it has cached.
+bool may_be_rollback(State& state, InodeId file, const AttributeChange& change) {
+  return change.size && change.after_failed_write && !CFS_MUTANT(client_obeys_rollback) &&
+         *change.size >= std::min(change.after_failed_write->at_least, state.kernel.files().min_size(file));
+}
+
+bool removes_only_failed_write(const State& state, InodeId file, const KernelSize& kernel) {
+  return kernel.current_under != 0 && state.leases.write_since(file) == kernel.current_under;
+}
+
+Error refused_rollback() {
+  return {Errc::busy, "a truncation right after a failed write may remove another mount's bytes; repeat it"};
+}
+
 Task<Result<Inode>> apply(State& state, InodeId inode, AttributeChange change) {
   const FilePtr file = state.files.find(inode);
   const u64 before =
@@ -38,6 +53,12 @@ Task<Result<Inode>> apply(State& state, InodeId inode, AttributeChange change) {
     const OwnChanges own(state.leases, state.names.fragments(), inode);
     StoreAgain buffered{.call = change.call};
     if (change.size) buffered.precondition = state.files.may_change(change.handle);
+    if (change.after_failed_write)  // the session may expire before the shard has it
+      buffered.precondition = [&state, inode, kernel = *change.after_failed_write,
+                               next = std::move(buffered.precondition)]() -> Result<void> {
+        if (!removes_only_failed_write(state, inode, kernel)) return fail(refused_rollback());
+        return next ? next() : Result<void>();
+      };
     if (file != nullptr && change.size && !file->dirty.empty()) {  // a replay must not bring the rest back
       const u64 after = before + (*change.size != file->attributes.size ? 1 : 0);
       file->write_back.request = {.data_version = after, .truncated_to = change.size};
@@ -54,6 +75,7 @@ Task<Result<Inode>> apply(State& state, InodeId inode, AttributeChange change) {
 // Changes an open file, in order with its write-backs.
 Task<Result<Inode>> apply_to_open(State& state, FilePtr file, AttributeChange change) {
   const LeaseCache::Use use = co_await state.write_leases.get(file->id());
+  if (change.after_failed_write && !use.is_held()) co_return fail(refused_rollback());
   auto lock = co_await state.write_back.lock_for_change(file);
   // Write back first if the change would affect bytes that were written before it:
   // - a later write-back would replace the modification time that is set now;
@@ -131,6 +153,15 @@ Task<Result<Inode>> FileSystem::set_attributes(InodeId inode, AttributeChange ch
   const auto timer = co_await state_->gate.admit();
   if (change.size && *change.size > meta::kFileSizeMax)
     co_return fail(Errc::file_too_big, "beyond the largest file");
+  if (!may_be_rollback(*state_, inode, change)) change.after_failed_write.reset();
+  if (change.after_failed_write && !removes_only_failed_write(*state_, inode, *change.after_failed_write)) {
+    // Parts of the write may have succeeded, which Linux does not count.
+    state_->kernel.files().note_short_read(inode, *change.size);
+    changed_past_kernel(inode);
+    Inode now = co_await get_attributes(inode);
+    if (now.size != *change.size) co_return fail(refused_rollback());
+    co_return std::move(now);
+  }
   if (change.size) co_await check_write_share(*state_, inode, change.handle);
   const Promises::Change alone = co_await state_->promises.change(inode);
   if (change.accessed_now) change.accessed = state_->session.stamp();
@@ -143,6 +174,11 @@ Task<Result<Inode>> FileSystem::set_attributes(InodeId inode, AttributeChange ch
   Inode changed = co_await apply(*state_, inode, std::move(change));
   if (is_split(changed)) co_return co_await get_attributes(inode);
   co_return std::move(changed);
+}
+
+KernelSize FileSystem::kernel_size(InodeId file) const {
+  const KernelFiles& kernel = state_->kernel.files();
+  return {kernel.min_size(file), kernel.has_size(file) ? state_->leases.write_since(file) : 0};
 }
 
 Task<Result<std::optional<Inode>>> FileSystem::commit_attributes(InodeId inode) {

@@ -44,8 +44,7 @@ Task<Result<Buffer>> FileSystem::get_xattr(InodeId inode, std::string name, Call
   if (is_list || is_label) co_await state_->prefetch.on_xattr_read(inode);
   if (is_label && state_->leases.knows_no_other_xattrs(inode)) co_return fail(Errc::no_data);
   co_await state_->write_back.flush_attributes(inode);  // a new mode changes the access list
-  const SharedLeases::Lease* const shared = state_->shared.covering(inode);
-  const meta::AccessLists* const lists = shared != nullptr ? &shared->lists : state_->leases.lists(inode);
+  const meta::AccessLists* const lists = state_->leases.lists(inode);
   if (is_list && lists != nullptr) {
     const std::string& list = name == meta::kAccessAcl ? lists->access_acl : lists->default_acl;
     if (list.empty()) co_return fail(Errc::no_data);

@@ -6,7 +6,6 @@
 #include "meta/detail/locks.h"
 #include "meta/detail/records.h"
 #include "meta/history/commands.h"
-#include "meta/names.h"
 #include "meta/ops/recovery_directories.h"
 #include "meta/replay.h"
 #include "meta/session_routes.h"
@@ -35,11 +34,9 @@ LeaseKeeper::Guard::Guard(LedPtr led, SessionId session, std::vector<InodeId> ch
 }
 LeaseKeeper::Guard::Guard(LedPtr led, SessionId session, const Claims& claims)
     : Guard(std::move(led), session, claims.changes) {
-  for (const InodeId directory : claims.whole_directories(claims.changes))
-    names_.emplace_back(directory, SharedTable::kWhole);
   for (const EntryClaim& entry : claims.entries)
-    if (entry.changes) names_.emplace_back(entry.directory, cookie_of(entry.name));
-  for (const SharedTable::Name& name : names_) led_->table.shared().begin_change(name);
+    if (entry.changes) directories_.push_back(entry.directory);
+  led_->changing_entries.insert(directories_.begin(), directories_.end());
 }
 
 LeaseKeeper::Guard& LeaseKeeper::Guard::operator=(Guard&& other) noexcept {
@@ -48,14 +45,15 @@ LeaseKeeper::Guard& LeaseKeeper::Guard::operator=(Guard&& other) noexcept {
     led_ = std::move(other.led_);
     session_ = other.session_;
     changes_ = std::move(other.changes_);
-    names_ = std::move(other.names_);
+    directories_ = std::move(other.directories_);
   }
   return *this;
 }
 void LeaseKeeper::Guard::release() {
   if (led_ == nullptr) return;
   for (const InodeId inode : changes_) led_->table.end_change(inode, session_);
-  for (const SharedTable::Name& name : names_) led_->table.shared().end_change(name);
+  for (const InodeId directory : directories_)
+    led_->changing_entries.erase(led_->changing_entries.find(directory));
   led_.reset();
 }
 
@@ -102,7 +100,6 @@ void LeaseKeeper::end_leading(ShardId shard) {
   if (at == led_.end()) return;
   at->second->over = true;
   at->second->changed.notify_all();
-  at->second->drained.notify_all();
   led_.erase(at);
 }
 
@@ -137,6 +134,12 @@ void LeaseKeeper::note_contention(LedShard& led, InodeId inode) {
   led.contended[inode] = now + kDirectoryContendedFor;
 }
 
+void LeaseKeeper::note_changes(LedShard& led, SessionId session, const Claims& claims) {
+  if (session == SessionId{}) return;
+  for (const EntryClaim& entry : claims.entries)
+    led.contested.note_change(entry.directory, session, env_.now());
+}
+
 bool LeaseKeeper::is_contended(const LedShard& led, InodeId inode) const {
   const auto until = led.contended.find(inode);
   return until != led.contended.end() && env_.now() < until->second;
@@ -167,7 +170,7 @@ runtime::Task<Result<LeaseKeeper::Guard>> LeaseKeeper::admit(ShardId shard, Sess
   for (;;) {
     if (led->over) co_return fail(Errc::not_leader, fmt::format("shard {} has another leader", shard));
     const bool is_free = free_for(*led, session, claims);
-    if (is_free && finish_drains(*led, claims)) co_return std::move(guard);
+    if (is_free && !awaits_promised_steps(*led, claims)) co_return std::move(guard);
     // It is not marked as a change: the lease keeps readers away, and other writers may get more ranges.
     if (!commit.empty() && !claims.changes.empty() &&
         is_under_range_lease(*led, session, claims.changes.front(), commit))
@@ -190,8 +193,7 @@ runtime::Task<Result<LeaseKeeper::Guard>> LeaseKeeper::admit(ShardId shard, Sess
       for (const SessionId other : led->table.in_the_way(inode, session, false))
         recall_for(led, session, inode, other, true);
     if (CFS_MUTANT(recall_not_awaited) && !claims.changes.empty()) co_return std::move(guard);
-    const runtime::Instant again =
-        is_free ? env_.now() + kPollPromisesEvery : recall_shared(led, session, claims, deadline);
+    const runtime::Instant again = is_free ? env_.now() + kPollPromisesEvery : deadline;
     if (!co_await led->changed.wait_until(again) && again >= deadline)
       co_return fail(Errc::unavailable, "another client has not given its lease back yet");
   }
@@ -300,7 +302,7 @@ bool LeaseKeeper::serves(u16 kind) {
          kind == AcquireFree::kKind || kind == ReclaimLeases::kKind || kind == SetLock::kKind ||
          kind == WaitForLock::kKind || kind == ResumeSession::kKind || kind == DetachSession::kKind ||
          kind == FlushClients::kKind || kind == ResumeClients::kKind || kind == AcquireRanges::kKind ||
-         kind == ShareDirectory::kKind || kind == CommitShownTime::kKind;
+         kind == CommitShownTime::kKind;
 }
 
 runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
@@ -320,8 +322,6 @@ runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
       return acquire_free(std::move(request), grants);
     case AcquireRanges::kKind:
       return acquire_ranges(std::move(request));
-    case ShareDirectory::kKind:
-      return share_directory(std::move(request), grants);
     case CommitShownTime::kKind:
       return commit_shown_time(std::move(request));
     case ReclaimLeases::kKind:
@@ -348,7 +348,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::acquire(cluster::ShardRequest request
   const bool is_exclusive = op.write && !op.only_if_free;
   if (const LedPtr now = this->led(request.shard);
       is_exclusive && now != nullptr && now->table.mode_of(op.inode, session) != LeaseMode::write &&
-      now->sharing.is_contested(op.inode, env_.now()))
+      now->contested.contains(op.inode, env_.now()) && !CFS_MUTANT(sharing_delegates_contested))
     co_return fail(Errc::conflict, "several clients are changing the directory");
   Claims claims;
   if (is_exclusive)

@@ -8,9 +8,9 @@
 
 #include "meta/claims.h"
 #include "meta/lease_operations.h"
+#include "meta/service/contested_directories.h"
 #include "meta/service/lease_table.h"
 #include "meta/service/lock_waits.h"
-#include "meta/service/sharing_policy.h"
 #include "meta/shard_service.h"
 #include "meta/shared_directory.h"
 #include "meta/snapshots.h"
@@ -40,7 +40,7 @@ struct LeaseSweep {
 // A shard that this node leads.
 struct LedShard {
   LedShard(ShardId shard_, Term term_, runtime::Instant now, runtime::Executor& executor)
-      : shard(shard_), term(term_), since(now), changed(executor), drained(executor) {}
+      : shard(shard_), term(term_), since(now), changed(executor) {}
   ShardId shard;
   Term term;
   runtime::Instant since;
@@ -59,9 +59,8 @@ struct LedShard {
   runtime::Condition changed;
   std::map<InodeId, runtime::Instant> contended;  // directories that get no read leases until then
   std::map<LeaseSweep::Key, LeaseSweep> sweeps;
-  SharingPolicy sharing;
-  std::set<InodeId> watched;   // shared directories that have a watch_shared()
-  runtime::Condition drained;  // hundreds may wait for it, so it is not `changed`
+  ContestedDirectories contested;
+  std::multiset<InodeId> changing_entries;  // a directory for each change of an entry that is under way
 };
 using LedPtr = std::shared_ptr<LedShard>;
 
@@ -87,7 +86,7 @@ class LeaseKeeper {
    public:
     Guard() = default;
     Guard(LedPtr led, SessionId session, std::vector<InodeId> changes);
-    Guard(LedPtr led, SessionId session, const Claims& claims);  // also keeps shared leases and names away
+    Guard(LedPtr led, SessionId session, const Claims& claims);  // also marks their entries
     Guard(Guard&& other) noexcept = default;
     Guard& operator=(Guard&& other) noexcept;
     ~Guard() { release(); }
@@ -98,7 +97,7 @@ class LeaseKeeper {
     LedPtr led_;
     SessionId session_{};
     std::vector<InodeId> changes_;
-    std::vector<SharedTable::Name> names_;
+    std::vector<InodeId> directories_;  // of the entries
   };
   // Recalls the leases that are in the way and waits until they are gone. Errors: not_leader; unavailable if
   // it takes long (ask again: the recalls go on meanwhile). `commit`: the request, if it is a TimedWrite.
@@ -115,12 +114,8 @@ class LeaseKeeper {
              cluster::LeaseGrants* out);
   // For inodes that the session has made by itself, where no answer goes to it.
   void grant_made(LedShard& led, SessionId session, const std::vector<InodeId>& inodes);
-  struct SharedChanges {  // a shared directory for each change of an entry, by the number of its holders
-    std::vector<InodeId> among_few, among_many;
-  };
-  // After a request has succeeded.
-  SharedChanges note_changes(LedShard& led, SessionId session, const Claims& claims);
-  bool is_held(ShardId shard, InodeId inode) const;  // by a client, for writing
+  void note_changes(LedShard& led, SessionId session, const Claims& claims);  // after a request has succeeded
+  bool is_held(ShardId shard, InodeId inode) const;                           // by a client, for writing
   std::vector<SessionId> recalled_sessions() const;
   bool may_show(const LedShard& led, SessionId session, InodeId inode) const;
   void lock_released(LedShard& led, InodeId inode);  // wakes who waits for a lock on it
@@ -150,18 +145,11 @@ class LeaseKeeper {
   void recall_idle_ranges(const LedPtr& led);
 
   // lease_shared.cpp
-  runtime::Task<Result<Buffer>> share_directory(cluster::ShardRequest request, cluster::LeaseGrants* grants);
-  runtime::Task<Result<bool>> wait_to_share(LedPtr led, SessionId session, InodeId directory,
-                                            runtime::Instant deadline);
-  void grant_shared(const LedPtr& led, SessionId session, InodeId directory);
   void restore_shared(const LedPtr& led, SessionId session, const SharedLease& lease);
-  runtime::Task<void> watch_shared(LedPtr led, InodeId directory);
+  runtime::Task<void> recall_shared(LedPtr led, InodeId directory, SessionId holder);
   runtime::Task<Result<Buffer>> commit_shown_time(cluster::ShardRequest request);
   static bool conflicts_with_shared(const LedShard& led, SessionId session, const Claims& claims);
-  // Returns when to call it again, at the latest `deadline`.
-  runtime::Instant recall_shared(const LedPtr& led, SessionId session, const Claims& claims,
-                                 runtime::Instant deadline);
-  bool finish_drains(LedShard& led, const Claims& claims);  // false: promised steps have not arrived yet
+  bool awaits_promised_steps(const LedShard& led, const Claims& claims) const;
 
   void start_recall(const LedPtr& led, InodeId inode, SessionId holder, bool keep_read,
                     bool by_servers = false);

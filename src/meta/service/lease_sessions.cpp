@@ -55,7 +55,6 @@ void LeaseKeeper::forget_session(LedShard& led, SessionId session) {
   led.attached.erase(session);
   led.unreclaimed.erase(session);
   led.table.drop_session(session);
-  led.sharing.forget_session(session);
   if (const ShardMachine* machine = service_.machine(led.shard)) {
     const auto record = machine->reader().load<SessionRecord>(session_key(session));
     if (record && record->has_left_locks()) led.left_locks.try_emplace(session, env_.now());
@@ -96,7 +95,7 @@ runtime::Task<void> LeaseKeeper::watch_sessions() {
     last = now;
     for (const auto& [shard, led] : led_) {
       recall_idle_ranges(led);
-      led->sharing.forget_idle(now);
+      led->contested.forget_idle(now);
       std::erase_if(led->sweeps, [now](const auto& sweep) { return sweep.second.until < now; });
     }
     std::vector<std::pair<LedPtr, SessionId>> silent;

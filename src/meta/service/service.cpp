@@ -1,4 +1,5 @@
 #include "meta/service/service.h"
+#include "meta/fragment_attributes.h"
 
 #include <algorithm>
 
@@ -384,15 +385,17 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
       });
     });
     if (!found) continue;
-    // In a shared directory, reading again would interrupt its writers again.
-    if (!hidden.empty() && std::exchange(may_recall_idle, false) &&
-        !guard.led()->sharing.is_active(claims.named.front(), parts_.env.now())) {
+    if (!hidden.empty() && std::exchange(may_recall_idle, false)) {
       co_await leases_.recall_idle(guard.led(), session, std::move(hidden), true);
       continue;
     }
     DecodedRequest::Answer& answer = *found;
     if (answer.reply || answer.reply.error().code == Errc::not_found)
       leases_.grant(*guard.led(), session, answer.shown, 0, grants);
+    if (request.kind == GetAttributes::kKind && answer.reply &&
+        (guard.led()->changing_entries.contains(claims.named.front()) ||
+         CFS_MUTANT(sharing_estimates_when_idle)))
+      co_return wire::encode(FragmentAttributesReply{co_await wire::decode<InodeReply>(*answer.reply), true});
     if (request.kind == FindFiles::kKind && answer.reply)
       count_found_files(session, request.body, *answer.reply);
     co_return std::move(answer.reply);
@@ -437,12 +440,8 @@ runtime::Task<Result<Buffer>> Service::run_under_leases(cluster::ShardRequest re
   if (in_flight != in_flight_.end()) in_flight->second->admitted = guard.led()->term;
   Result<Buffer> result = co_await run(request, decoded).result();
   if (!result) co_return result;
-  const LeaseKeeper::SharedChanges shared = leases_.note_changes(*guard.led(), session, claims);
-  if (change_listener_) {
-    change_listener_(request.shard, claims.changes, true);
-    change_listener_(request.shard, shared.among_many, true);
-    change_listener_(request.shard, shared.among_few, false);
-  }
+  leases_.note_changes(*guard.led(), session, claims);
+  if (change_listener_) change_listener_(request.shard, claims.changes, true);
   const DecodedRequest::Effect effect = decoded->effect_of(*result);
   for (const InodeId inode : effect.unlocked) leases_.lock_released(*guard.led(), inode);
   // Meanwhile another request may have put another inode behind the name: recall the leases on that one too.

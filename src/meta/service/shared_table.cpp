@@ -1,13 +1,6 @@
 #include "meta/service/shared_table.h"
 
-#include "meta/shared_directory.h"
-
 namespace claudefs::meta {
-
-std::size_t SharedTable::holder_count(InodeId directory) const {
-  const auto at = leases_.find(directory);
-  return at == leases_.end() ? 0 : at->second.size();
-}
 
 bool SharedTable::holds(InodeId directory, SessionId session) const {
   const auto at = leases_.find(directory);
@@ -23,22 +16,12 @@ std::vector<SessionId> SharedTable::holders(InodeId directory) const {
 
 SessionId SharedTable::holder_of(Name name) const {
   const auto at = names_.find(name);
-  return at == names_.end() ? SessionId{} : at->second.session;
+  return at == names_.end() ? SessionId{} : at->second;
 }
 
-bool SharedTable::delegate(Name name, SessionId session, u64 sequence) {
-  std::set<u64>& own = leases_.at(name.first).at(session);
-  if (own.size() >= kMaxDelegatedNames) return false;
-  own.insert(name.second);
-  names_[name] = {session, sequence};
-  return true;
-}
-
-void SharedTable::release(Name name, SessionId session, u64 sequence) {
-  const auto at = names_.find(name);
-  if (at == names_.end() || at->second.session != session || at->second.sequence > sequence) return;
-  names_.erase(at);
-  leases_.at(name.first).at(session).erase(name.second);
+void SharedTable::restore(InodeId directory, SessionId session, const std::vector<u64>& cookies) {
+  leases_[directory][session].insert(cookies.begin(), cookies.end());
+  for (const u64 cookie : cookies) names_[{directory, cookie}] = session;
 }
 
 void SharedTable::drop(InodeId directory, SessionId session) {

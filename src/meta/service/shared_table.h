@@ -1,4 +1,4 @@
-// The shared leases and delegated names of one shard. Plain bookkeeping, like LeaseTable.
+// The shared leases and delegated names that a leader of release 0.4.0 has granted in one shard.
 #pragma once
 
 #include <map>
@@ -12,34 +12,19 @@ namespace claudefs::meta {
 class SharedTable {
  public:
   using Name = std::pair<InodeId, u64>;  // directory and cookie
-  static constexpr u64 kWhole = 0;       // no cookie: the directory itself
 
-  std::size_t holder_count(InodeId directory) const;
-  bool has_any(InodeId directory) const { return holder_count(directory) != 0; }
+  bool has_any(InodeId directory) const { return leases_.contains(directory); }
   bool holds(InodeId directory, SessionId session) const;
   std::vector<SessionId> holders(InodeId directory) const;
   SessionId holder_of(Name name) const;  // 0: it is not delegated
 
-  // Nothing is granted on what a request is changing.
-  void begin_change(Name name) { changing_.insert(name); }
-  void end_change(Name name) { changing_.erase(changing_.find(name)); }
-  bool is_changing(Name name) const { return changing_.contains(name); }
-
-  void grant(InodeId directory, SessionId session) { leases_[directory][session]; }
-  // To a holder of the shared lease. Returns false if it has too many.
-  bool delegate(Name name, SessionId session, u64 sequence);
-  void release(Name name, SessionId session, u64 sequence);  // unless it was delegated again since
+  void restore(InodeId directory, SessionId session, const std::vector<u64>& cookies);
   void drop(InodeId directory, SessionId session);
   void drop_session(SessionId session);
 
  private:
-  struct Delegated {
-    SessionId session{};
-    u64 sequence = 0;
-  };
   std::map<InodeId, std::map<SessionId, std::set<u64>>> leases_;  // with the cookies of their names
-  std::map<Name, Delegated> names_;
-  std::multiset<Name> changing_;
+  std::map<Name, SessionId> names_;
 };
 
 }  // namespace claudefs::meta

@@ -15,7 +15,7 @@ namespace shared_directory_job_test {
 using namespace std::chrono_literals;
 
 // Returns the first violation.
-std::string run_job(u64 seed, u64* local_changes) {
+std::string run_job(u64 seed, u64* contested_claims) {
   log::set_sink([](log::Level, std::string_view) {});
   Plan plan{.cluster = {.seed = seed, .servers = seed % 4 == 0 ? 3u : 1u, .clients = 0, .shards = 4}};
   plan.cluster.split_at = seed % 2 == 0 ? 12 : 0;
@@ -34,7 +34,7 @@ std::string run_job(u64 seed, u64* local_changes) {
     if (random.between(0, 400) == 0 && cluster.all_serve())
       cluster.restart_server(*cluster.servers()[random.between(0, cluster.servers().size() - 1)]);
   }
-  *local_changes += job.local_changes();
+  *contested_claims += job.contested_claims();
   if (!report.violations.empty()) return report.violations.front();
   cluster.world().run_for(15s);
   check_replicas(cluster, 20s, complain);
@@ -44,19 +44,19 @@ std::string run_job(u64 seed, u64* local_changes) {
 }
 
 TEST(SharedDirectoryJobs, keep_their_promises) {
-  u64 last = 6, local_changes = 0;
+  u64 last = 6, contested_claims = 0;
   if (const char* seeds = std::getenv("CFS_SHARING_SEEDS")) last = std::strtoull(seeds, nullptr, 10);
-  for (u64 seed = 1; seed <= last; ++seed) EXPECT_EQ(run_job(seed, &local_changes), "") << "seed " << seed;
-  EXPECT_GT(local_changes, 100u);
+  for (u64 seed = 1; seed <= last; ++seed) EXPECT_EQ(run_job(seed, &contested_claims), "") << "seed " << seed;
+  EXPECT_GT(contested_claims, 0u);
 }
 
 #ifdef CLAUDEFS_MUTANTS
 TEST(SharedDirectoryJobs, the_oracle_notices_seeded_bugs) {
-  for (const char* bug : {"sharing_ignores_names", "sharing_ignored_by_reads", "sharing_drops_shown_time"}) {
+  for (const char* bug : {"sharing_delegates_contested", "sharing_estimates_when_idle"}) {
     ASSERT_TRUE(Mutant::select(bug));
     bool is_noticed = false;
-    for (u64 seed = 1, local_changes = 0; seed <= 20 && !is_noticed; ++seed)
-      is_noticed = !run_job(seed, &local_changes).empty();
+    for (u64 seed = 1, contested_claims = 0; seed <= 20 && !is_noticed; ++seed)
+      is_noticed = !run_job(seed, &contested_claims).empty();
     EXPECT_TRUE(is_noticed) << bug;
   }
   Mutant::select("");

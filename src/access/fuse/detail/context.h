@@ -6,6 +6,7 @@
 #include "access/fuse/detail/caller_cache.h"
 #include "access/fuse/detail/direct_appends.h"
 #include "access/fuse/detail/directory_places.h"
+#include "access/fuse/detail/failed_writes.h"
 #include "access/fuse/detail/held_directories.h"
 #include "access/fuse/detail/lookup_table.h"
 #include "access/fuse/detail/moved_directories.h"
@@ -44,6 +45,7 @@ struct Context {
   NameTrust name_trust{};
   u32 kernel_minor = 0;  // the version of the protocol that the kernel has offered
   DirectAppends direct_appends{env};
+  FailedWrites failed_writes{fs, options.records.get()};
   MovedDirectories moved{env, options, places};
   DentryTable dentries{};
   RenameRaces rename_races{env, dentries, options.kernel_checks_permissions};

@@ -99,6 +99,7 @@ Task<Result<KernelState>> Session::hand_over() {
   KernelState out;
   out.waiting = passed_on_;
   out.init = init_;
+  out.failed_writes = context_.failed_writes.writers();
   if (context_.passthrough) out.passthrough = context_.passthrough->state();
   context_.lookups.for_each([&](InodeId inode, u64 count) { out.known.push_back({inode, count}); });
   for (const auto& [directory, place] : context_.places.all())
@@ -125,6 +126,7 @@ void Session::take_over(const KernelState& from) {
   for (const KernelState::Known& known : from.known) context_.lookups.restore(known.inode, known.count);
   for (const KernelState::Directory& each : from.directories)
     context_.places.note(each.inode, {each.parent, each.name});
+  for (const KernelState::Writer& writer : from.failed_writes) context_.failed_writes.restore(writer);
   if (context_.passthrough) {
     context_.passthrough->take_over(from.passthrough);
     context_.passthrough->start(init.as<fuse_init_in>());

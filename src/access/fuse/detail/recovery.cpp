@@ -69,6 +69,8 @@ Task<void> Session::recover() {
   for (const InodeId inode : known) state.known.push_back({inode, 1});
   for (const RecordStore::Found& found : records.take(RecordKind::directory_place))
     state.directories.push_back(saved_in<KernelState::Directory>(found));
+  for (const RecordStore::Found& found : records.take(RecordKind::failed_write))
+    state.failed_writes.push_back(saved_in<KernelState::Writer>(found));
   state.passthrough = OpenModes::load(records);
   for (RecordStore::Found& found : records.take(RecordKind::suspect))
     if (const auto saved = saved_in<SavedSuspect>(found);

@@ -48,7 +48,7 @@ Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> devic
   context_.places.record_in(options.records.get());
   is_recovering_ = file_system.is_recovering();
   file_system.set_kernel(this);
-  file_system.share_directories();
+  file_system.allow_estimates();
   context_.renamed.set_invalidators(
       {[this](const Place& place) { scope_.spawn(forget_name(place.parent, place.name)); },
        [this](InodeId directory) { forget_attributes(directory); }});
@@ -199,6 +199,7 @@ Task<void> Session::serve(Request request, Buffer packet) {
   if (request.is_resent()) (void)context_.fs.earlier_call(call);  // which keeps its result
   pending.is_parked = true;
   if (is_recovering_) co_await recovered_.wait();
+  context_.failed_writes.begin(request);
   std::shared_ptr<runtime::Event> answered;
   std::optional<client::EarlierCall> earlier;
   if (request.is_resent()) earlier = context_.fs.earlier_call(call);
@@ -392,6 +393,7 @@ Task<void> Session::let_killed_programs_go() {
 Task<void> Session::answer_error(u64 unique, int error) { co_await send(unique, -error, {}); }
 
 Task<bool> Session::send(u64 unique, int error, std::vector<Buffer> pieces, bool bulk) {
+  context_.failed_writes.answer(unique, error != 0);
   context_.fs.commit_records();
   std::vector<Buffer> packet = reply_packet(unique, error, std::move(pieces));
   auto* const other_thread = bulk ? dynamic_cast<runtime::PatientDevice*>(device_.get()) : nullptr;

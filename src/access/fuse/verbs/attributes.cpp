@@ -79,6 +79,7 @@ Task<Result<Reply>> setattr(Context& context, Request request) {
   client::AttributeChange change = change_of(request.as<fuse_setattr_in>());
   change.caller = caller_of(context, request);
   change.call = request.call();
+  change.after_failed_write = context.failed_writes.before(request);
   const bool truncates = change.size.has_value();
   const bool sets_permissions = change.mode || change.uid || change.gid || change.clear_set_id;
   context.fs.kernel_has_locked(request.node());

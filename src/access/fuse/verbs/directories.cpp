@@ -100,6 +100,7 @@ Task<Result<Reply>> list(Context& context, Request request, bool plus) {
   Listing listing(context, request.node(), std::min(in.size, context.options.io_bytes_max), plus);
   const client::HandleId handle{in.fh};
   const u64 after = in.offset > kFirstCookie ? in.offset - kFirstCookie : 0;
+  if (context.fs.lacks_opener(handle)) context.fs.set_opener(handle, caller_of(context, request));
   client::DirectoryPage page = co_await context.fs.read_directory(handle, after, plus);
   const InodeId parent = page.parent.value != 0 ? page.parent : request.node();
   bool fits = true;

@@ -41,7 +41,6 @@ Task<bool> Delegations::acquire_one(InodeId inode, Needs needs) {
 std::vector<InodeId> Delegations::files_for(const DelegationMiss& miss, const DelegationBatch& batch) {
   if (batch.size == 0 || miss.is_delegated || miss.op.needs == Needs::locks) return {};
   const auto* unlink = miss.is_target ? miss.op.as<meta::Unlink>() : nullptr;
-  if (unlink != nullptr && shared_.holds(unlink->parent)) return next_in_sequence(miss.inode, batch.size);
   if (unlink == nullptr || batch.order == DelegationBatch::Order::nearby) {
     std::vector<InodeId> files = leases_.files_read_near(miss.inode, batch.size);
     std::erase_if(files, [this](InodeId file) { return policy_->is_contended(file); });

@@ -13,8 +13,6 @@ Delegations::Before Delegations::before_step(const Operation& op, const meta::Cl
     out.basis.targets[next++] =
         name.empty() ? InodeId{} : rows_.find_entry(directory, name).value_or(meta::Dentry{}).inode;
   const InodeId file = file_at_stake(op.kind, op.body, out.basis.targets, claims.named.front());
-  if (op.changes_names() && shared_.holds(claims.named.front()))
-    out.basis.shared_directory = claims.named.front();
   if (file != InodeId{}) out.file = rows_.find_inode(file);
   return out;
 }

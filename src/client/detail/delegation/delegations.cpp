@@ -18,13 +18,12 @@ bool has_holes(const Inode& file) {
 }  // namespace
 
 Delegations::Delegations(Common common, ClusterSession& session, LeaseCache& leases, ShardLeaders& leaders,
-                         Allowances& allowances, ScanDetector& scans, SharedLeases& shared)
+                         Allowances& allowances, ScanDetector& scans)
     : common_(common),
       session_(session),
       leases_(leases),
       leaders_(leaders),
       allowances_(allowances),
-      shared_(shared),
       steps_(
           common,
           [this](ShardId shard, meta::ApplySteps batch) {
@@ -47,7 +46,6 @@ bool Delegations::is_enabled(ShardId shard) const {
 // After a change from names=fast to names=sync, requests wait behind the steps that are left, as before.
 bool Delegations::disable_if_drained() {
   if (session_.names() != NameSync::sync || !steps_.empty() || !loading_.empty()) return false;
-  shared_.retire_all_names();
   if (!held_.empty()) evict_all();  // from now on nothing keeps it up to date
   return true;
 }
@@ -60,7 +58,7 @@ const Delegations::Delegation* Delegations::find(InodeId inode) const {
 
 bool Delegations::covers(InodeId inode, const Operation& op) const {
   const Delegation* held = find(inode);
-  if (held == nullptr) return covers_name(inode, op);
+  if (held == nullptr) return false;
   if (op.needs == Needs::locks) return held->locks;
   if (op.needs == Needs::contents) return held->whole;
   if (!held->current) return false;
@@ -103,7 +101,6 @@ std::optional<DelegationMiss> Delegations::first_miss(const Operation& op, const
 // An unlock acquires nothing new: others may wait for it, and only the shard can wake them.
 bool Delegations::may_acquire(const DelegationMiss& miss, bool first_attempt) const {
   const Operation& op = miss.op;
-  if (shared_.holds(miss.inode)) return false;
   if (miss.is_stale || op.changes_names() || op.creates || op.locks || op.is<meta::Lookup>()) return true;
   if (!first_attempt) return false;
   if (op.truncates_to_zero || op.attributes_only) return true;
@@ -173,11 +170,6 @@ Task<Result<Buffer>> Delegations::execute(const Operation& op, cluster::RequestI
     std::optional<Counted> untracked;
     if (id.sequence != 0) untracked.emplace(untracked_in_flight_);
     co_return co_await session_.send_to_servers(op.shard, op.kind, id, op.body).result();
-  }
-  if (auto request = shared_.is_enabled() ? name_request(op) : std::nullopt) {
-    std::optional<Result<Buffer>> answer = co_await acquire_name(std::move(*request), op.is<meta::Lookup>());
-    if (answer) co_return std::move(*answer);
-    if (has_expired()) co_return fail(Errc::fenced, "the session has expired");
   }
   follow_limits(op.shard);
   std::optional<meta::Claims> claims = claims_of(op);

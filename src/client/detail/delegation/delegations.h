@@ -10,7 +10,6 @@
 #include "client/detail/delegation/entry_changes.h"
 #include "client/detail/delegation/policy.h"
 #include "client/detail/delegation/step_queue.h"
-#include "client/detail/leases/shared_leases.h"
 #include "client/detail/quota/allowances.h"
 #include "client/detail/replay/companion_names.h"
 #include "client/detail/session/session.h"
@@ -23,7 +22,7 @@ struct SavedLosses;
 class Delegations final : public RequestFilter {
  public:
   Delegations(Common common, ClusterSession& session, LeaseCache& leases, ShardLeaders& leaders,
-              Allowances& allowances, ScanDetector& scans, SharedLeases& shared);
+              Allowances& allowances, ScanDetector& scans);
 
   Task<Result<Buffer>> execute(const Operation& op, cluster::RequestId id, StoreAgain store_again) override;
   Task<Result<Buffer>> resend(const Operation& op, cluster::RequestId id) override;
@@ -73,7 +72,6 @@ class Delegations final : public RequestFilter {
   // Before the lease goes to others, or is reduced.
   enum class Wanted : u8 { to_look, to_change, by_servers };
   Task<void> give_back(InodeId inode, Wanted wanted);
-  Task<void> give_back_names(InodeId place);  // before a shared lease ends
   // The session has ended. Returns the inodes whose last changes are lost.
   std::vector<InodeId> drop_all();
   Pending take_all(Recorder::Records& records);  // the same for a replay
@@ -160,16 +158,6 @@ class Delegations final : public RequestFilter {
   Task<Result<void>> load_entries(InodeId directory, u64 first_cookie);
   Task<Result<void>> get_ids(ShardId shard);
 
-  // shared_names.cpp
-  bool covers_name(InodeId place, const Operation& op) const;
-  bool is_unaffected_lookup(const Operation& op) const;  // by the queued steps
-  std::optional<meta::ShareDirectory> name_request(const Operation& op);
-  // Returns the answer to a lookup, or an error. Without a result, the operation goes on.
-  Task<std::optional<Result<Buffer>>> acquire_name(meta::ShareDirectory request, bool is_lookup);
-  void adopt_name(const std::string& name, const SharedLeases::Reply& reply);
-  void note_shared_step(const Operation& op);
-  std::vector<InodeId> next_in_sequence(InodeId file, std::size_t most) const;
-
   // conflicts.cpp
   Result<void> report_conflict(const Operation& op);
   struct Before {
@@ -214,14 +202,12 @@ class Delegations final : public RequestFilter {
   LeaseCache& leases_;
   ShardLeaders& leaders_;
   Allowances& allowances_;
-  SharedLeases& shared_;
   StepQueue steps_;
   std::unique_ptr<DelegationPolicy> policy_;
   meta::HeldRows rows_;
   IdMap<InodeId, Delegation> held_;
   std::map<InodeId, InodeId> fragments_;  // the directory of each that is held, is being loaded, or has steps
   std::map<ShardId, IdGrant> granted_;
-  std::map<ShardId, InodeId> last_unlinked_;  // in a shared directory
   std::multiset<InodeId> in_flight_;          // the inodes of synchronous changes
   u32 untracked_in_flight_ = 0;               // synchronous changes whose inodes were not looked up
   u32 renames_in_flight_ = 0;                 // each may give a delegated directory another parent

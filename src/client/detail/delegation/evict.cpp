@@ -17,14 +17,12 @@ void Delegations::invalidate_load(InodeId inode) {
 
 void Delegations::evict(InodeId inode) {
   invalidate_load(inode);
-  shared_.retire_names(inode);
   held_.erase(inode);
   rows_.forget(inode);
   if (!steps_.touches(inode)) fragments_.erase(inode);
 }
 
 void Delegations::evict_all() {
-  shared_.retire_all_names();
   held_.clear();
   rows_.clear();
   fragments_.clear();

@@ -100,8 +100,7 @@ std::optional<Result<Buffer>> Delegations::run_mutation(const Operation& op, con
                                                         const StoreAgain& store_again, Lacking& lacking) {
   CFS_CHECK(op.local == Operation::Local::mutation && !claims.named.empty());
   CFS_CHECK(untracked_in_flight_ == 0);
-  for (const InodeId inode : claims.changes)
-    CFS_CHECK((held_.contains(inode) || shared_.holds(inode)) && !in_flight_.contains(inode));
+  for (const InodeId inode : claims.changes) CFS_CHECK(held_.contains(inode) && !in_flight_.contains(inode));
   meta::Step step = step_for(op, claims), spanning;
   const bool spans = spans_shards(op.shard, claims);
   Before before = before_step(op, claims);
@@ -123,11 +122,8 @@ std::optional<Result<Buffer>> Delegations::run_mutation(const Operation& op, con
     inodes.insert(inodes.end(), claims.reads.begin(), claims.reads.end());
   if (op.creates) inodes.push_back(step.made);
   record_mutation(op, inodes, step.made);
-  if (op.is<meta::Unlink>() && shared_.holds(inodes.front()))
-    last_unlinked_[inodes.back().shard()] = inodes.back();
   steps_.add(op.shard, std::move(spans ? spanning : step), std::move(inodes), store_again,
              after_step(op.kind, std::move(before)));
-  note_shared_step(op);
   if (const InodeId gone = removed_by(op, *reply); gone != InodeId{}) {
     if (!steps_.has_place(gone)) evict(gone);  // else the trash still gets its content
     unlinked_.insert(gone);

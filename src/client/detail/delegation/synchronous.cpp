@@ -45,7 +45,6 @@ class Delegations::SynchronousChange {
     for (const InodeId inode : inodes_) {
       held_.in_flight_.insert(inode);
       held_.invalidate_load(inode);
-      held_.shared_.retire_names(inode);
     }
   }
   SynchronousChange(const SynchronousChange&) = delete;
@@ -66,7 +65,7 @@ class Delegations::SynchronousChange {
 // True if the servers must have all changes before they get this request.
 bool Delegations::must_flush_before(const Operation& op, bool changes,
                                     const std::optional<meta::Claims>& claims) const {
-  if (steps_.empty() || is_unaffected_lookup(op)) return false;
+  if (steps_.empty()) return false;
   if (changes || op.reads_unnamed) return true;
   if (op.returns_entries && !claims) return true;
   return claims &&
@@ -169,7 +168,6 @@ Task<Result<Buffer>> Delegations::send(const Operation& op, cluster::RequestId i
   if (changes) follow(op, claims, reply, entries);
   if (reply && op.is<meta::Create>() && id.session == session_.id())
     if (const auto created = wire::decode<meta::InodeReply>(*reply)) adopt_file(started, created->inode);
-  if (const auto* lookup = op.as<meta::Lookup>()) shared_.note_reply(lookup->parent);
   if (reply && !overtaken.empty() && !CFS_MUTANT(client_listing_shows_old_inodes))
     co_return without_attributes(op, *reply, overtaken);
   co_return reply;
@@ -182,8 +180,7 @@ Task<Result<std::vector<EntryChange>>> Delegations::fetch_entries(const Operatio
   // Decided once: a directory that stays cached must learn of both names.
   std::set<InodeId> refreshed;
   for (const auto& [directory, name] : op.old_names)
-    if (const auto known = rows_.find_inode(directory);
-        known && !shared_.holds(directory) && policy_->should_refresh(*known))
+    if (const auto known = rows_.find_inode(directory); known && policy_->should_refresh(*known))
       refreshed.insert(directory);
   for (const auto& [directory, name] : op.old_names) {
     if (!refreshed.contains(directory)) continue;

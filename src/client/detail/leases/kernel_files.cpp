@@ -140,6 +140,16 @@ bool KernelFiles::is_current(const Inode& current, bool has_readers) const {
          common_.env.now() >= std::max(file.permissions_applied, file.distrust_checks_until);
 }
 
+u64 KernelFiles::min_size(InodeId inode) const {
+  const File* const file = find(inode);
+  return file == nullptr || locked_.contains(inode) ? 0 : file->min_size;
+}
+
+bool KernelFiles::has_size(InodeId inode) const {
+  const File* const file = find(inode);
+  return file != nullptr && file->has_size && !file->may_be_larger && !locked_.contains(inode);
+}
+
 bool KernelFiles::writers_know_size(InodeId inode, u64 size) const {
   const File* const file = find(inode);
   return kernel_ == nullptr || (file != nullptr && file->writers_size >= size);

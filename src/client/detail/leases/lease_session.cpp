@@ -22,7 +22,7 @@ Task<Result<net::Reply>> nothing() { co_return net::Reply{wire::encode(net::Empt
 
 LeaseSession::LeaseSession(Common common, net::Client* rpc, net::MethodTable* pushes, ClusterSession& session,
                            LeaseCache& leases, LeaseClock& clock, ShardLeaders& leaders,
-                           const OpenFiles& files, SharedLeases& shared, InheritedLeases& inherited)
+                           const OpenFiles& files, InheritedLeases& inherited)
     : common_(common),
       rpc_(rpc),
       session_(session),
@@ -30,7 +30,6 @@ LeaseSession::LeaseSession(Common common, net::Client* rpc, net::MethodTable* pu
       clock_(clock),
       leaders_(leaders),
       files_(files),
-      shared_(shared),
       inherited_(inherited),
       lock_released_(common.env.executor()) {
   if (pushes == nullptr) return;
@@ -145,8 +144,7 @@ Task<void> LeaseSession::reclaim(ShardId shard, Term term, runtime::Instant sent
     if (lease.inode.shard() == shard) ranges.push_back(lease);
   Result<meta::Nothing> done;
   for (std::size_t at = 0;; at += kReclaimAtOnce) {
-    meta::ReclaimSharedLeases message;
-    if (at == 0) message.shared = shared_.reclaim(shard);
+    meta::ReclaimLeases message;
     message.session = session;
     message.term = term;
     const std::size_t end = std::min(held.size(), at + kReclaimAtOnce);

@@ -5,7 +5,6 @@
 
 #include "client/detail/files/open_files.h"
 #include "client/detail/leases/lease_cache.h"
-#include "client/detail/leases/shared_leases.h"
 #include "client/detail/recovery/inherited_leases.h"
 #include "client/detail/session/keep_alive_routes.h"
 #include "client/detail/session/session.h"
@@ -16,7 +15,7 @@ class LeaseSession {
  public:
   LeaseSession(Common common, net::Client* rpc, net::MethodTable* pushes, ClusterSession& session,
                LeaseCache& leases, LeaseClock& clock, ShardLeaders& leaders, const OpenFiles& files,
-               SharedLeases& shared, InheritedLeases& inherited);
+               InheritedLeases& inherited);
   bool has_connection() const { return rpc_ != nullptr; }
   Task<void> keep_alive();    // runs until the file system stops
   Task<void> first_answer();  // to a keep-alive; the servers' time is known from then on
@@ -46,7 +45,6 @@ class LeaseSession {
   LeaseClock& clock_;
   ShardLeaders& leaders_;
   const OpenFiles& files_;
-  SharedLeases& shared_;
   InheritedLeases& inherited_;
   std::vector<meta::KeepAlive::Release> giving_back_;  // leases given back, their leaders are being told now
   KeepAliveRoutes routes_;

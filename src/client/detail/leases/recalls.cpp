@@ -31,7 +31,7 @@ bool retain_pages(OpenFiles& files, KernelTrust& kernel, InodeId inode) {
 Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
                  LeaseClock& clock, KernelTrust& kernel, OpenFiles& files, PurgeGuard& purge_guard,
                  WriteLeases& write_leases, WriteBack& write_back, Delegations& held, Promises& promises,
-                 SharedLeases& shared, InheritedLeases& inherited)
+                 InheritedLeases& inherited)
     : common_(common),
       session_(session),
       leases_(leases),
@@ -43,7 +43,6 @@ Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& sessio
       write_back_(write_back),
       held_(held),
       promises_(promises),
-      shared_(shared),
       inherited_(inherited) {
   if (pushes == nullptr) return;
   pushes->add(meta::Recall::kMethod, [this](net::Request request) { return on_recall(std::move(request)); });
@@ -81,10 +80,6 @@ Task<void> Recalls::obey(meta::Recall recall) {
   ++leases_.counts().recalls;
   leases_.counts().last_recalled = recall.inode;
   leases_.void_older_grants(recall);
-  if (shared_.size() != 0) {
-    co_await return_shared(recall.inode);
-    if (recall.session != session_.id()) co_return;
-  }
   if (const FilePtr file = files_.find(recall.inode)) {
     co_await return_ranges(file);
     if (recall.session != session_.id()) co_return;
@@ -162,19 +157,7 @@ Task<void> Recalls::return_ranges(FilePtr file) {
   co_await purge_guard_.tell(file->id());
 }
 
-// The kernel caches nothing under a shared lease.
-Task<void> Recalls::return_shared(InodeId place) {
-  const SharedLeases::LeasePtr lease = shared_.begin_return(place);
-  if (lease == nullptr) co_return co_await shared_.returned(place);
-  std::vector<Task<void>> commits;
-  commits.push_back(held_.give_back_names(place));
-  commits.push_back(shared_.commit_time(lease));
-  co_await runtime::join_all(common_.env.executor(), std::move(commits));
-  shared_.end_return(lease);
-}
-
 Task<void> Recalls::leave_all() {
-  for (const InodeId place : shared_.places()) co_await return_shared(place);
   const std::map<InodeId, FilePtr> open = files_.all();
   for (const auto& [inode, file] : open) {
     file->only_ours = false;

@@ -16,7 +16,7 @@ class Recalls {
   Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
           LeaseClock& clock, KernelTrust& kernel, OpenFiles& files, PurgeGuard& purge_guard,
           WriteLeases& write_leases, WriteBack& write_back, Delegations& held, Promises& promises,
-          SharedLeases& shared, InheritedLeases& inherited);
+          InheritedLeases& inherited);
 
   // Has everything written back, and uses no lease any more. The leaders still count on them, and will ask.
   Task<void> leave_all();
@@ -32,7 +32,6 @@ class Recalls {
   Task<void> obey_and_catch_up(meta::Recall recall);
   Task<void> obey(meta::Recall recall);
   Task<void> return_ranges(FilePtr file);
-  Task<void> return_shared(InodeId place);
   Task<void> give_back(meta::Recall recall, Delegations::Wanted wanted);
   Task<Result<net::Reply>> on_bulk_recall(net::Request request);
   Task<void> return_idle(meta::RecallIdle recall, std::shared_ptr<meta::RecallIdle::Reply> reply);
@@ -49,7 +48,6 @@ class Recalls {
   WriteBack& write_back_;
   Delegations& held_;
   Promises& promises_;
-  SharedLeases& shared_;
   InheritedLeases& inherited_;
   std::function<bool()> answers_ = [] { return true; };
 };

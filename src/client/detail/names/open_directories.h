@@ -24,12 +24,15 @@ struct DirectoryHandle {
   u64 page_from = 0;  // its range of cookies
   u64 page_to = 0;
   std::optional<Caller> opener;  // set until the server has checked that this caller may read the directory
+  bool lacks_opener = false;     // see FileSystem::lacks_opener()
 };
 
 struct OpenDirectories {
   std::map<HandleId, DirectoryHandle> handles;
   // Until when a split directory counts as changing too fast to get leases on all its fragments.
   Lru<InodeId, runtime::Instant> busy_until{256};
+  bool may_estimate = false;
+  Lru<InodeId, meta::Time> last_shown{4096};  // the ctime of split directories
   // With their last attributes: stat(".") shows these. Kept until the kernel forgets them. Without a kernel
   // nobody does, so their number is limited.
   std::map<InodeId, Inode> removed;

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "base/mutant.h"
 #include "client/detail/recovery/buffer_records.h"
 #include "client/detail/state.h"
 
@@ -105,6 +106,7 @@ void Recovery::load_handles() {
     directory.call = saved.call;
     directory.keep_access_time = saved.keep_access_time;
     directory.opener = saved.caller;
+    directory.lacks_opener = saved.lacks_opener;
   }
 }
 
@@ -190,7 +192,10 @@ void Recovery::load_requests(std::map<u64, PendingChange>& steps) {
         step->second.in_doubt = {request.shard, request.sequence};
     const bool precedes_replay = !request.steps.empty() || request.replayed != 0 ||
                                  pending.buffers.contains(request.file) || changed.contains(request.file);
-    in_flight_.push_back({std::move(request), std::move(found.record), precedes_replay});
+    std::unique_ptr<const RequestSequence::Number> number(
+        new RequestSequence::Number(state_.session.adopt_request(request.sequence)));
+    if (CFS_MUTANT(recovery_drops_outcome)) number.reset();
+    in_flight_.push_back({std::move(request), std::move(found.record), std::move(number), precedes_replay});
   }
 }
 
@@ -213,8 +218,7 @@ void Recovery::load_inherited_leases() {
       for (const meta::Extent& extent : write.extents) ranges[first].add({extent.offset, extent.length});
       return;
     }
-    for (const InodeId inode : change.inodes)
-      if (inode != change.basis.shared_directory) state_.inherited.for_writing.insert(inode);
+    state_.inherited.for_writing.insert(change.inodes.begin(), change.inodes.end());
   };
   std::ranges::for_each(inherited_.changes, add_change);
   std::ranges::for_each(pending.changes, add_change);

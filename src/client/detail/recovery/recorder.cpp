@@ -228,7 +228,8 @@ void Recorder::record_handle(HandleId id) {
              .call = at->second.call,
              .is_directory = true,
              .keep_access_time = at->second.keep_access_time,
-             .caller = at->second.opener};
+             .caller = at->second.opener,
+             .lacks_opener = at->second.lacks_opener};
   } else {
     return erase(RecordKind::handle, id.value);
   }

@@ -37,9 +37,11 @@ struct SavedHandle {
   std::optional<Caller> caller = {};  // of a directory: DirectoryHandle::opener
   SavedError unreported = {}, close_failure = {};
   std::optional<Handover::Name> name = {};
+  bool lacks_opener = false;
   static auto fields(auto& self) {
     return field_list(self.file, self.call, self.is_directory, self.past_cache, self.keep_access_time,
-                      self.conflicted, self.caller, self.unreported, self.close_failure, self.name);
+                      self.conflicted, self.caller, self.unreported, self.close_failure, self.name,
+                      self.lacks_opener);
   }
 };
 

@@ -34,13 +34,6 @@ Task<void> release_dead_reserve(State* state, RecordStore::Found reserve) {
   (void)co_await state->session.command(op.inode.shard(), op).result();
 }
 
-// The dead process estimated the time of a shared directory, which must not go back.
-Task<void> commit_shown_time(State* state, RecordStore::Found shown) {
-  const meta::CommitShownTime op{InodeId{shown.number()}, state->session.stamp()};
-  const ShardId shard = InodeId{shown.number()}.shard();
-  (void)co_await state->session.send_to_servers(shard, op.kKind, {}, wire::encode(op)).result();
-}
-
 }  // namespace
 
 Task<void> Recovery::run(std::vector<InodeId> kernel_has) {
@@ -90,7 +83,6 @@ Task<void> Recovery::drop_kernel_caches() {
 
 Task<void> Recovery::resolve(InFlight* request) {
   const SavedRequest& saved = request->request;
-  const RequestSequence::Number outstanding = state_.session.adopt_request(saved.sequence);
   Result<std::optional<Buffer>> outcome = co_await state_.session.cancel_or_fetch(saved).result();
   if (outcome && *outcome) {
     CFS_PROBE(client_request_outlived_process, "a request of a dead process turns out to be applied");
@@ -99,7 +91,7 @@ Task<void> Recovery::resolve(InFlight* request) {
     if (saved.call != CallId{})
       results_[saved.call].result = {saved.call, saved.kind, Errc::ok, *request->reply};
   }
-  if (outcome && !request->precedes_replay) request->record = {};
+  if (outcome && !request->precedes_replay) request->forget();
   request->is_resolved = true;
   resolved_.notify_all();
 }
@@ -111,7 +103,7 @@ Task<Result<Replayer::Resolved>> Recovery::resolve_pending(Pending* pending) {
   Replayer::Resolved out;
   for (InFlight& each : in_flight_) {
     if (!each.precedes_replay) continue;
-    each.record = {};
+    each.forget();
     if (!each.reply) continue;
     const SavedRequest& request = each.request;
     out.applied.insert({request.shard, request.sequence});
@@ -131,8 +123,6 @@ Task<void> Recovery::refresh_open_files() {
   for (const auto& [inode, file] : state_.files.all()) requests.push_back(refresh_open_file(&state_, file));
   for (RecordStore::Found& reserve : state_.recorder.store().take(RecordKind::quota_reserve))
     requests.push_back(release_dead_reserve(&state_, std::move(reserve)));
-  for (RecordStore::Found& shown : state_.recorder.store().take(RecordKind::shown_time))
-    requests.push_back(commit_shown_time(&state_, std::move(shown)));
   co_await runtime::join_all(state_.env.executor(), std::move(requests));
 }
 

@@ -31,9 +31,16 @@ class Recovery {
   struct InFlight {
     SavedRequest request;
     Record record;
+    // Outstanding for as long as the record exists. Otherwise any request would let the shard drop the
+    // outcome.
+    std::unique_ptr<const RequestSequence::Number> number;
     bool precedes_replay = false;  // its outcome decides what is still pending
     std::optional<Buffer> reply = {};
     bool is_resolved = false;
+    void forget() {
+      record = {};
+      number.reset();
+    }
   };
   struct EarlierResult {
     SavedResult result;

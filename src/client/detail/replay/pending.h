@@ -20,10 +20,8 @@ struct StepBasis {
   // The request itself, if the step is a plan that is valid only under leases.
   u16 request_kind = 0;
   Buffer request;
-  InodeId shared_directory{};  // of which only the name was delegated
   static auto fields(auto& self) {
-    return field_list(self.targets[0], self.targets[1], self.raises_version, self.request_kind, self.request,
-                      self.shared_directory);
+    return field_list(self.targets[0], self.targets[1], self.raises_version, self.request_kind, self.request);
   }
 };
 

@@ -121,15 +121,9 @@ bool Replayer::goes_alone(const PendingChange& change) const {
   return has_leases() && (session_.level() < 2 || run_->log.writes_records(change));
 }
 
-// A delegated name is not reclaimed from a new leader.
 std::vector<std::vector<ReplayLog::Precondition>> Replayer::preconditions(std::size_t count) const {
-  auto out = run_->log.preconditions(count);
-  for (std::size_t i = 0; i < count && has_leases(); ++i)
-    std::erase_if(out[i], [&](const ReplayLog::Precondition& each) {
-      return each.step.kind != meta::RequireName::kKind ||
-             run_->log.changes()[i].basis.shared_directory == InodeId{};
-    });
-  return out;
+  if (has_leases()) return std::vector<std::vector<ReplayLog::Precondition>>(count);
+  return run_->log.preconditions(count);
 }
 
 void Replayer::add(Expired expired) {
