@@ -57,6 +57,64 @@ def start_slurm(work, pg):
     wait_for(lambda: call(["sinfo", "-h", "-o", "%t"]).out.strip() == "idle", 120, "an idle node", 1)
 
 
+def age_markers(jobs):
+    for marker in [*jobs.glob(".ended-*"), *jobs.glob(".finished-*")]:
+        os.utime(marker, (0, 0))
+
+
+def has_state(job, state):
+    return f"JobState={state}" in must(["scontrol", "show", "job", job]).out
+
+
+def requeued_job(work, jobs):
+    """It waits in the queue for longer than the grace period, and then finds its checkpoint."""
+    script = f'echo run >>"$SCRATCH/checkpoint"; while [ ! -e {work}/finish ]; do sleep 0.2; done'
+    job = must([*USER, "sbatch", "--parsable", "--output=/dev/null", "--wrap", script]).out.strip()
+    checkpoint = jobs / job / "checkpoint"
+    wait_for(checkpoint.exists, 120, "the first run", 0.5)
+    must(["scontrol", "requeuehold", job])
+    wait_for(lambda: has_state(job, "PENDING") and list(jobs.glob(f".*-{job}*")), 120, "the epilog", 0.5)
+    age_markers(jobs)
+    must([HOOK, "sweep"])
+    check(checkpoint.exists(), "a waiting job has lost its directory")
+    (work / "finish").touch()
+    must(["scontrol", "update", f"JobId={job}", "StartTime=now"])
+    must(["scontrol", "release", job])
+    wait_for(lambda: has_state(job, "COMPLETED"), 240, "the second run", 1)
+    check(checkpoint.read_text() == "run\nrun\n", "a requeued job has lost its checkpoint")
+
+
+def two_clusters(jobs):
+    def scratch(job, cluster):
+        variables = [f"SLURM_JOB_ID={job}", f"SLURM_CLUSTER_NAME={cluster}", "SLURM_SCRIPT_CONTEXT=prolog_task"]
+        return Path(must([*USER, "env", *variables, HOOK]).out.strip().removeprefix("export SCRATCH="))
+
+    def start(job, cluster, restarts="0"):
+        must([HOOK, "create", job, uid, uid, cluster, restarts])
+        return scratch(job, cluster)
+
+    def end(job, cluster):
+        must([HOOK, "end", job, cluster, uid])
+        age_markers(jobs)
+        must([HOOK, "sweep", cluster])
+
+    uid = must(["id", "-u", "job"]).out.strip()
+    (start("20", "test") / "file").touch()
+    check(not os.listdir(start("20", "other")), "two clusters share a directory")
+    end("20", "other")
+    check((scratch("20", "test") / "file").exists() and not scratch("20", "other").exists(), "the wrong job has ended")
+    # These began under the hook of 0.4.0.
+    for job in ("21", "22"):
+        must(["install", "-d", "-o", "job", jobs / job])
+        (jobs / job / "file").touch()
+    check(not os.listdir(start("21", "other")), "a new job gets the directory of a running one")
+    end("21", "other")
+    check((scratch("21", "test") / "file").exists(), "a job loses its directory in the upgrade")
+    end("21", "test")
+    check(not (jobs / "21").exists(), "the directory of an older job stays")
+    check((start("22", "test", "1") / "file").exists(), "a job that is requeued across the upgrade loses its files")
+
+
 def inside(work):
     pg = Playground(str(work), size="1GiB").up()
     pg.wait_level()
@@ -90,10 +148,10 @@ def inside(work):
     wait_for(lambda: [each["name"] for each in json.loads(must(top).out)["jobs"]] == [f"slurm {job}"], 60, "top", 1)
     (work / "enough").touch()
     wait_for(lambda: "JobState=COMPLETED" in must(["scontrol", "show", "job", job]).out, 120, "the job's end", 1)
-    wait_for((mount / f"jobs/.ended-{job}").exists, 120, "the epilog", 1)
+    wait_for((mount / f"jobs/.finished-{job}.test").exists, 120, "the epilog", 1)
     must([HOOK, "sweep"])
     check((mount / "jobs" / job / "busy").exists(), "the scratch directory has no grace period")
-    os.utime(mount / f"jobs/.ended-{job}", (0, 0))
+    os.utime(mount / f"jobs/.finished-{job}.test", (0, 0))
     must([HOOK, "sweep"])
     check(not os.listdir(mount / "jobs"), "the scratch directory stays")
     check((mount / "set/samples").exists(), "the removal has followed a link")
@@ -105,8 +163,8 @@ def inside(work):
         must([HOOK, "create", "7", owner, owner])
         check(not os.listdir(mount / "jobs/7"), "a job gets the files of an earlier one with its number")
         (mount / "jobs/7/file").touch()
-    (mount / "jobs/.ended-7").touch()
-    os.utime(mount / "jobs/.ended-7", (0, 0))
+    must([HOOK, "end", "7"])
+    age_markers(mount / "jobs")
     must([HOOK, "create", "7", "1", "1"])
     must([HOOK, "sweep"])
     check((mount / "jobs/7").exists(), "an earlier job's end removes a running job's directory")
@@ -121,6 +179,8 @@ def inside(work):
     left = set(os.listdir(mount / "jobs"))
     check(left & {"7", *due.values()} == {"7", stuck}, f"one directory stops the sweep: {left}")
     check(call([HOOK, "end", "../set"]).code == 1, "the hook takes a path for a job")
+    requeued_job(work, mount / "jobs")
+    two_clusters(mount / "jobs")
     return must(["slurmd", "-V"]).out.strip()
 
 
