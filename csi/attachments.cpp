@@ -27,12 +27,12 @@ api::AttachResponse Controller::attach(const api::AttachRequest& request, Deadli
   const std::string key = node.substr(node.rfind(':') + 1);
   require(key.size() == 64 && has_only(key, "0123456789abcdef"),
           "no node plugin has this ID; the plugin on that node must run without --cluster", Code::NOT_FOUND);
-  const Json issued =
-      session.call("POST", route_of(volume) + "/client-tokens",
-                   {{"name", client_name(request.volume_id(), node)},
-                    {"minutes", kTokenMinutes},
-                    {"read_only", request.readonly() || is_read_only(request.volume_capability())},
-                    {"root", true}});
+  const bool read_only = request.readonly() || is_read_only(request.volume_capability());
+  const Json issued = session.call("POST", route_of(volume) + "/client-tokens",
+                                   {{"name", client_name(request.volume_id(), node)},
+                                    {"minutes", kTokenMinutes},
+                                    {"read_only", read_only},
+                                    {"root", true}});
   require(issued.at("volume_id") == volume.at("id"), "the volume was just deleted", Code::NOT_FOUND);
   std::string addresses = issued.at("address");
   for (std::size_t i = 0; i < issued.at("addresses").size() && i < kMaxAddresses; ++i)
@@ -41,6 +41,7 @@ api::AttachResponse Controller::attach(const api::AttachRequest& request, Deadli
   api::AttachResponse response;
   (*response.mutable_publish_context())["addresses"] = addresses;
   (*response.mutable_publish_context())["sealed-token-1"] = seal(issued.at("token"), key);
+  if (!read_only) (*response.mutable_publish_context())[kWritableKey] = "yes";
   return response;
 }
 

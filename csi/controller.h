@@ -7,7 +7,8 @@ namespace claudefs::csi {
 
 class Controller {
  public:
-  explicit Controller(fs::path account) : gateway_(std::move(account)) {}
+  Controller(fs::path account, bool attaches) : gateway_(std::move(account)), attaches_(attaches) {}
+  bool attaches() const { return attaches_; }
 
   // volumes.cpp
   api::CreateVolumeResponse create(const api::CreateVolumeRequest& request, Deadline deadline);
@@ -26,6 +27,7 @@ class Controller {
 
  private:
   Gateway gateway_;
+  const bool attaches_;
   Locks locks_;
 };
 

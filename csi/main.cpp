@@ -119,11 +119,11 @@ void add_plugin_capabilities(Methods& methods, bool has_controller) {
   methods.add("/csi.v1.Identity/GetPluginCapabilities", constant(reply));
 }
 
-void add_controller(Methods& methods, Controller& controller, bool attaches) {
+void add_controller(Methods& methods, Controller& controller) {
   const std::string service = "/csi.v1.Controller/";
   std::vector<int> features = {create_delete, list_volumes,  snapshots,  list_snapshots,   clones,
                                expansion,     volume_health, get_volume, single_node_modes};
-  if (attaches) {
+  if (controller.attaches()) {
     features.push_back(attach);
     methods.add(service + "ControllerPublishVolume", controller, &Controller::attach);
     methods.add(service + "ControllerUnpublishVolume", controller, &Controller::detach);
@@ -182,12 +182,12 @@ NodeSettings prepare_node(Flags& flags, const fs::path& socket) {
         start_private_gateway(settings.claudefs, settings.cluster, account = settings.state / "gateway");
 
   Node node(settings, flags["--node-id"]);
-  Controller controller(account);
+  Controller controller(account, settings.cluster.empty());
   Methods methods;
   add_identity(methods, socket);
   add_plugin_capabilities(methods, !account.empty() || settings.cluster.empty());
   add_node(methods, node);
-  if (!account.empty()) add_controller(methods, controller, settings.cluster.empty());
+  if (!account.empty()) add_controller(methods, controller);
   grpc::ServerBuilder builder;
   builder.RegisterCallbackGenericService(&methods);
   builder.AddListeningPort("unix://" + socket.string(), grpc::InsecureServerCredentials());

@@ -94,10 +94,11 @@ void check_capability(const api::VolumeCapability& capability) {
   require(objection.empty(), objection);
 }
 
-bool is_read_only(const api::VolumeCapability& capability) {
+bool is_read_only(const api::VolumeCapability& capability, const TextMap& context) {
   const auto mode = capability.access_mode().mode();
-  return mode == api::VolumeCapability::SINGLE_NODE_READER_ONLY ||
-         mode == api::VolumeCapability::MULTI_NODE_READER_ONLY ||
+  const bool only_reads = mode == api::VolumeCapability::SINGLE_NODE_READER_ONLY ||
+                          mode == api::VolumeCapability::MULTI_NODE_READER_ONLY;
+  return (only_reads && context.count(kWritableKey) == 0) ||
          std::ranges::count(capability.mount().mount_flags(), "ro") != 0;
 }
 

@@ -36,6 +36,9 @@ std::string own_name(const std::string& requested);
 // Returns why the driver cannot provide it, or "".
 std::string objection_to(const api::VolumeCapability& capability);
 void check_capability(const api::VolumeCapability& capability);
-bool is_read_only(const api::VolumeCapability& capability);
+// The kubelet passes on only the first access mode of a claim. The attachment, which `context` describes, was
+// made for all of them.
+bool is_read_only(const api::VolumeCapability& capability, const TextMap& context = {});
+inline constexpr const char* kWritableKey = "writable";
 
 }  // namespace claudefs::csi

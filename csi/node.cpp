@@ -22,10 +22,10 @@ std::string table_path(const std::string& what, std::string text) {
   return fs::weakly_canonical(path.parent_path()) / path.filename();
 }
 
-std::string options_of(const api::VolumeCapability& capability) {
+std::string options_of(const api::VolumeCapability& capability, const TextMap& context) {
   std::string options;
   for (const std::string& flag : capability.mount().mount_flags()) options += "," + flag;
-  return is_read_only(capability) ? options + ",ro" : options;
+  return is_read_only(capability, context) ? options + ",ro" : options;
 }
 
 // Returns a target other than `except` at which the volume is mounted, or "".
@@ -71,7 +71,7 @@ api::Empty Node::stage(const api::StageRequest& request, Deadline deadline) {
   const std::string path = table_path("staging path", request.staging_target_path());
   check_capability(request.volume_capability());
   require(Handle::parse(id).has_value(), "a volume ID is NAME[:ID][/DIRECTORY]", Code::NOT_FOUND);
-  const std::string options = options_of(request.volume_capability());
+  const std::string options = options_of(request.volume_capability(), request.publish_context());
   const Locks::Held held(changes_, id, deadline);
   Staged volume(settings_, id);
   if (!volume.staging.empty() && volume.is_mounted()) {
@@ -112,7 +112,7 @@ api::Empty Node::publish(const api::PublishRequest& request, Deadline deadline) 
   const api::VolumeCapability& capability = request.volume_capability();
   check_capability(capability);
   require(!request.staging_target_path().empty(), "the staging path is missing", Code::FAILED_PRECONDITION);
-  const Target wanted{request.readonly() || is_read_only(capability),
+  const Target wanted{request.readonly() || is_read_only(capability, request.publish_context()),
                       capability.mount().volume_mount_group()};
   const Locks::Held held(changes_, request.volume_id(), deadline);
   Staged volume(settings_, request.volume_id());

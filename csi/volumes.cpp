@@ -173,6 +173,15 @@ api::CreateVolumeResponse Controller::create(const api::CreateVolumeRequest& req
   require(!request.name().empty(), "the name is missing");
   require(!request.volume_capabilities().empty(), "the volume capabilities are missing");
   for (const api::VolumeCapability& capability : request.volume_capabilities()) check_capability(capability);
+  const auto has_mode = [&](auto mode) {
+    return std::ranges::any_of(request.volume_capabilities(),
+                               [&](const auto& each) { return each.access_mode().mode() == mode; });
+  };
+  using Modes = api::VolumeCapability;
+  require(!attaches_ || !has_mode(Modes::MULTI_NODE_READER_ONLY) ||
+              has_mode(Modes::MULTI_NODE_MULTI_WRITER) ||
+              !(has_mode(Modes::SINGLE_NODE_WRITER) || has_mode(Modes::SINGLE_NODE_MULTI_WRITER)),
+          "Kubernetes cannot attach a claim with both ReadOnlyMany and ReadWriteOnce: use ReadWriteMany");
   const VolumeClass wanted = parse_class(request.parameters());
   const api::ContentSource& source = request.volume_content_source();
   const bool is_clone = source.has_snapshot() || source.has_volume();

@@ -149,6 +149,9 @@ def claims(lab):
                       ("PERMISSION_DENIED", {"retention": "on"}), ("PERMISSION_DENIED", {"min-ops": "5"})):
         with refused(code):
             lab.create("bad", parameters=bad)
+    with refused("INVALID_ARGUMENT", "ReadWriteMany"):
+        lab.controller.CreateVolume(name="bad", volume_capabilities=[capability("MULTI_NODE_READER_ONLY"),
+                                                                     capability("SINGLE_NODE_MULTI_WRITER")])
     check(not lab.volumes("csi-bad"), "a refused claim leaves a volume")
 
     lab.controller.DeleteVolume(volume_id=first)
@@ -198,6 +201,15 @@ def sharing(lab):
         rights = {each["may_use"] for each in lab.web.api("GET", "/clients")["items"]}
         name = volume.split(":")[0]
         check(rights == {f"{name}, root", f"{name}, read-only, root"}, f"the nodes' rights are {rights}")
+    # For [ReadOnlyMany, ReadWriteMany], the attacher asks for the second mode, and the kubelet for the first.
+    both = Claim(lab, volume).attach()
+    both.capability = capability("MULTI_NODE_READER_ONLY")
+    Path(both.stage().publish(publish_context=both.context), "a").touch()
+    fails_with(errno.EROFS, Path(both.publish("reader", publish_context=both.context, readonly=True), "a").touch)
+    for pod in ("pod", "reader"):
+        both.unpublish(pod)
+    both.unstage()
+    both.detach()
     check(all(each["revoked"] for each in lab.web.api("GET", "/clients")["items"]), "a detached node keeps its rights")
     return volume
 
