@@ -27,6 +27,8 @@ class IssuerHandler(Handler):
         self.reply(200, b"session")
 
     def do_GET(self):
+        if self.path == "/container" and self.headers["Authorization"] == IDENTITY:
+            return self.reply(200, json.dumps(self.server.issue("Token")).encode())
         if self.headers["X-aws-ec2-metadata-token"] != "session":
             return self.reply(401)
         if not self.server.has_role or self.path not in (ROLES, ROLES + "cold"):
@@ -51,7 +53,7 @@ class Issuer(ThreadingHTTPServer):
         self.time_format = "%Y-%m-%dT%H:%M:%SZ"
         self.url = f"http://127.0.0.2:{self.server_port}"
         self.variables = {"AWS_EC2_METADATA_SERVICE_ENDPOINT": self.url, "AWS_ENDPOINT_URL_STS": self.url,
-                          "no_proxy": "*"}
+                          "AWS_EC2_METADATA_DISABLED": "true", "no_proxy": "*"}
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def issue(self, token_name):
@@ -86,6 +88,10 @@ def commands(work):
 
     one_line(test(), "set AWS_ACCESS_KEY_ID")
     one_line(test(f"{instance}\nrole_arn = {ROLE}"), "second role")
+    keys = "aws_access_key_id = base\naws_secret_access_key = secret"
+    one_line(test(f"{keys}\nrole_arn = {ROLE}\nsource_profile = default"), "second role")
+    Path(work, "config").write_text(f"[default]\nrole_arn = {ROLE}\nsource_profile = default\n")
+    one_line(test(keys, AWS_CONFIG_FILE=f"{work}/config"), "second role")
     one_line(test(web), "needs role_arn")
     check(issuer.requests == 0, "the metadata service was asked although no profile names it")
     # As a proxy, the mock gets whole URLs, and refuses them.
@@ -103,6 +109,14 @@ def commands(work):
     signs_with("KEY4", test(instance))
     issuer.time_format = "%d %b %Y"
     one_line(test(instance), "Expiration must have the form")
+
+    issuer.time_format = "%Y-%m-%dT%H:%M:%SZ"
+    container = {"AWS_CONTAINER_CREDENTIALS_FULL_URI": issuer.url + "/container"}
+    token.write_text(IDENTITY)
+    signs_with("KEY6", test(**container, AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=str(token)))
+    signs_with("KEY7", test("credential_source = EcsContainer", **container,
+                            AWS_CONTAINER_AUTHORIZATION_TOKEN=IDENTITY))
+    one_line(test(**container), "container role")
 
 
 def long_command(work, also=""):

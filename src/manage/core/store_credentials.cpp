@@ -1,5 +1,7 @@
 #include "manage/core/store_credentials.h"
 
+#include <arpa/inet.h>
+
 #include <algorithm>
 #include <cstring>
 #include <ctime>
@@ -114,10 +116,8 @@ Task<Result<std::string>> ask_issuer(runtime::Http& http, runtime::HttpRequest r
 }
 
 Task<Result<IssuedCredentials>> fetch_web_identity(runtime::Env& env, StoreProfile source) {
-  const std::string region = variable_or("AWS_REGION");
   const std::string endpoint = variable_or(
-      "AWS_ENDPOINT_URL_STS",
-      region.empty() ? "https://sts.amazonaws.com" : fmt::format("https://sts.{}.amazonaws.com", region));
+      "AWS_ENDPOINT_URL_STS", sts_endpoint(variable_or("AWS_REGION", variable_or("AWS_DEFAULT_REGION"))));
   const std::string token =
       co_await read_file(source.token_file);  // its issuer replaces it from time to time
   runtime::HttpRequest request{"POST", endpoint, {{"Content-Type", "application/x-www-form-urlencoded"}}, {}};
@@ -130,6 +130,29 @@ Task<Result<IssuedCredentials>> fetch_web_identity(runtime::Env& env, StoreProfi
   options.silent_for = kIssuerTimeout;
   const std::unique_ptr<runtime::Http> http = co_await runtime::Http::create(env, options);
   co_return parse_sts_credentials(co_await ask_issuer(*http, std::move(request)));
+}
+
+Task<Result<IssuedCredentials>> fetch_container_role(runtime::Env& env) {
+  const std::string path = variable_or("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
+  runtime::HttpRequest request{
+      "GET",
+      path.empty() ? variable_or("AWS_CONTAINER_CREDENTIALS_FULL_URI") : "http://169.254.170.2" + path,
+      {},
+      {}};
+  if (!is_container_endpoint(request.url))
+    co_return fail(Errc::not_configured,
+                   "AWS_CONTAINER_CREDENTIALS_FULL_URI must use HTTPS, loopback, or the agent of ECS or EKS");
+  std::string token = variable_or("AWS_CONTAINER_AUTHORIZATION_TOKEN");
+  if (const std::string file = variable_or("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"); !file.empty())
+    token = co_await read_file(file);
+  token.resize(without_final_space(token).size());
+  if (!is_printable_line(token))
+    co_return fail(Errc::not_configured, "its authorization token is not one line");
+  if (!token.empty()) request.fields.push_back({"Authorization", std::move(token)});
+  runtime::HttpOptions options;
+  options.silent_for = kIssuerTimeout;
+  const std::unique_ptr<runtime::Http> http = co_await runtime::Http::create_without_proxy(env, options);
+  co_return parse_json_credentials(co_await ask_issuer(*http, std::move(request)));
 }
 
 // IMDSv2: a session token, the role's name, its credentials.
@@ -170,17 +193,44 @@ Result<IssuedCredentials> parse_sts_credentials(std::string_view text) {
   return fail(Errc::not_configured, "the answer has no credentials: check AWS_ENDPOINT_URL_STS");
 }
 
+std::string sts_endpoint(std::string_view region) {
+  if (region.empty()) return "https://sts.amazonaws.com";
+  const char* const domain = region.starts_with("cn-")     ? "amazonaws.com.cn"
+                             : region.starts_with("eusc-") ? "amazonaws.eu"
+                                                           : "amazonaws.com";
+  return fmt::format("https://sts.{}.{}", region, domain);
+}
+
+bool is_container_endpoint(std::string_view url) {
+  if (url.starts_with("https://")) return true;
+  if (!url.starts_with("http://")) return false;
+  url.remove_prefix(7);
+  std::string host(url.substr(0, url.find('/')));
+  const std::size_t port = host.find_last_not_of("0123456789");
+  if (port != host.npos && host[port] == ':') host.resize(port);
+  constexpr std::string_view kHosts[] = {"localhost", "[::1]", "169.254.170.2", "169.254.170.23",
+                                         "[fd00:ec2::23]"};
+  in_addr address{};
+  return std::ranges::count(kHosts, host) != 0 ||
+         (host.starts_with("127.") && ::inet_pton(AF_INET, host.c_str(), &address) == 1);
+}
+
 Task<Result<IssuedCredentials>> fetch_credentials(runtime::Env& env, StoreProfile source, bool attended) {
   if (!source.keys.key.empty()) co_return IssuedCredentials{std::move(source.keys), std::nullopt};
   if (!source.command.empty()) co_return co_await fetch_from_process(env, source.command, attended).result();
   const bool is_web = !source.token_file.empty();
-  CFS_CHECK(is_web || source.instance_role);
-  Task<Result<IssuedCredentials>> fetch =
-      is_web ? fetch_web_identity(env, source) : fetch_instance_role(env, source.metadata_endpoint);
+  CFS_CHECK(is_web || source.container_role || source.instance_role);
+  Task<Result<IssuedCredentials>> fetch = is_web ? fetch_web_identity(env, source)
+                                          : source.container_role
+                                              ? fetch_container_role(env)
+                                              : fetch_instance_role(env, source.metadata_endpoint);
   Result<IssuedCredentials> issued = co_await std::move(fetch).result();
   if (issued) co_return issued;
-  co_return fail(Errc::not_configured,
-                 fmt::format("{}: {}", is_web ? "web identity" : "instance role", issued.error().text));
+  co_return fail(Errc::not_configured, fmt::format("{}: {}",
+                                                   is_web                  ? "web identity"
+                                                   : source.container_role ? "container role"
+                                                                           : "instance role",
+                                                   issued.error().text));
 }
 
 RenewedCredentials::RenewedCredentials(runtime::Env& env, StoreProfile source,

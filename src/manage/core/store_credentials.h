@@ -13,13 +13,14 @@ struct StoreProfile {
   objects::S3Credentials keys;
   std::string command;                             // credential_process
   std::string token_file, role_arn, session_name;  // web identity
+  bool container_role = false;  // ECS and EKS Pod Identity; the environment has the address
   bool instance_role = false;
   std::string metadata_endpoint;  // of the instance role; empty: EC2's
 };
 // Errors: not_found (it names no source), not_configured (its source is incomplete or not supported).
 Result<StoreProfile> read_profile(std::string_view file, std::string_view profile);
-// Searches the environment's keys, the profile AWS_PROFILE, and the environment's web identity. Contacts
-// nothing. Errors: those of read_profile().
+// Searches the environment's keys, the profile AWS_PROFILE, and the environment's web identity and container
+// role. Contacts nothing. Errors: those of read_profile().
 Result<StoreProfile> find_profile();
 
 struct IssuedCredentials {
@@ -30,6 +31,10 @@ struct IssuedCredentials {
 Result<IssuedCredentials> parse_json_credentials(const std::string& text);
 // The XML of AssumeRoleWithWebIdentity. Errors: not_configured
 Result<IssuedCredentials> parse_sts_credentials(std::string_view text);
+
+std::string sts_endpoint(std::string_view region);  // which may be empty
+// Whether a container's token may be sent there: by HTTPS, or to loopback or an agent of ECS or EKS.
+bool is_container_endpoint(std::string_view url);
 
 // Only an `attended` credential_process may prompt, and take more than 20 s.
 runtime::Task<Result<IssuedCredentials>> fetch_credentials(runtime::Env& env, StoreProfile source,

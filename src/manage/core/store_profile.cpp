@@ -18,11 +18,14 @@ Result<StoreProfile> find_aws_profile(const std::string& credentials_file) {
   const std::string name = variable_or("AWS_PROFILE", "default");
   const Result<std::string> file = read_file(credentials_file);
   Result<StoreProfile> found = file ? read_profile(*file, name) : fail(file.error());
-  if (found || found.error().code == Errc::not_configured) return found;
+  if (!found && found.error().code == Errc::not_configured) return found;
   const std::string config =
       read_file(variable_or("AWS_CONFIG_FILE", variable_or("HOME", "/root") + "/.aws/config")).value_or("");
   Result<StoreProfile> configured = read_profile(config, name == "default" ? name : "profile " + name);
-  return configured || configured.error().code == Errc::not_configured ? configured : found;
+  // A role there replaces the keys of the credentials file.
+  if (configured ? !found || !configured->role_arn.empty() : configured.error().code == Errc::not_configured)
+    return configured;
+  return found;
 }
 
 }  // namespace
@@ -47,23 +50,29 @@ Result<StoreProfile> read_profile(std::string_view file, std::string_view profil
     if (name == "role_arn") out.role_arn = value;
     if (name == "role_session_name") out.session_name = value;
     if (name == "credential_source") out.instance_role = value == "Ec2InstanceMetadata";
+    if (name == "credential_source") out.container_role = value == "EcsContainer";
     if (name == "ec2_metadata_service_endpoint") out.metadata_endpoint = value;
   }
   if (out.keys.key.empty() || out.keys.secret.empty()) out.keys = {};
-  if (!out.keys.key.empty() || !out.command.empty()) return out;
-  if (!out.token_file.empty() && out.role_arn.empty())
-    return fail(Errc::not_configured,
-                fmt::format("the profile \"{}\" needs role_arn beside web_identity_token_file", profile));
-  if (!out.token_file.empty()) return out;
-  if (out.instance_role && !out.role_arn.empty())
+  // The AWS tools assume the role, whatever else the profile has. Its keys would act as another user.
+  if (!out.role_arn.empty() && out.token_file.empty())
     return fail(Errc::not_configured,
                 fmt::format("the profile \"{}\" assumes a second role, which is not supported: remove "
-                            "role_arn, or use a credential_process",
+                            "role_arn, or use another profile with a credential_process",
                             profile));
-  if (out.instance_role) return out;
+  if (!out.role_arn.empty()) {
+    out.keys = {};
+    out.command.clear();
+    return out;
+  }
+  if (!out.keys.key.empty() || !out.command.empty()) return out;
+  if (!out.token_file.empty())
+    return fail(Errc::not_configured,
+                fmt::format("the profile \"{}\" needs role_arn beside web_identity_token_file", profile));
+  if (out.instance_role || out.container_role) return out;
   return fail(Errc::not_found,
               fmt::format("no profile \"{}\" with both keys, credential_process, web_identity_token_file or "
-                          "credential_source = Ec2InstanceMetadata",
+                          "credential_source",
                           profile));
 }
 
@@ -81,6 +90,9 @@ Result<StoreProfile> find_profile() {
   out.role_arn = variable_or("AWS_ROLE_ARN");
   out.session_name = variable_or("AWS_ROLE_SESSION_NAME");
   if (!out.token_file.empty() && !out.role_arn.empty()) return out;
+  if (!variable_or("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI").empty() ||
+      !variable_or("AWS_CONTAINER_CREDENTIALS_FULL_URI").empty())
+    return StoreProfile{.container_role = true};
   return fail(Errc::not_found,
               fmt::format("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or write them into {} ({})", path,
                           found.error().text));

@@ -16,10 +16,12 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
            is_line(keys.token);
   };
   if (const auto found = manage::read_profile(text, "default"))
-    CFS_CHECK(is_line(found->command) && (!found->command.empty() || !found->token_file.empty() ||
-                                          found->instance_role || are_sound(found->keys)));
+    CFS_CHECK(is_line(found->command) &&
+              (!found->command.empty() || !found->token_file.empty() || found->container_role ||
+               found->instance_role || are_sound(found->keys)));
   if (const auto printed = manage::parse_json_credentials(text)) CFS_CHECK(are_sound(printed->keys));
   if (const auto issued = manage::parse_sts_credentials(text)) CFS_CHECK(are_sound(issued->keys));
+  (void)manage::is_container_endpoint(text);
   // What stands behind another profile's name does not count.
   const auto before = manage::read_profile(text, "default");
   const auto after = manage::read_profile(text + "\n[other]\naws_access_key_id = x\n", "default");
