@@ -25,7 +25,9 @@ struct Entry {
   u64 device = 0;                // 0: not a local file system
   std::optional<Xattrs> xattrs;  // empty: not read yet
   std::string etag;              // of an object
-  std::optional<Error> error;    // the name was listed, but cannot be examined
+  std::string prefix;            // of a bucket's directory: BUCKET/PREFIX/
+  bool is_mount_point = false;
+  std::optional<Error> error;  // the name was listed, but cannot be examined
 
   bool is_directory() const { return inode.type == FileType::directory; }
 };
@@ -77,10 +79,14 @@ class Folder {
   virtual Task<Result<Entry>> stat(std::string name) = 0;
   virtual Task<Result<Entry>> stat_uncached(std::string name) { return stat(std::move(name)); }
   virtual Task<Result<Xattrs>> read_xattrs(Entry entry) = 0;
+  // The mtime of the file from which an object was uploaded, if that is recorded and may be read.
+  virtual Task<Result<std::optional<meta::Time>>> recorded_time(Entry) {
+    co_return std::optional<meta::Time>();
+  }
   virtual Task<Result<std::unique_ptr<Folder>>> open(Entry directory) = 0;
   virtual Task<Result<std::unique_ptr<Reader>>> read(Entry file) = 0;
 
-  // Of `like`, only type, mode, rdev, target and size count. Errors: exists.
+  // Of `like`, only type, mode, rdev, target and size count, and mtime for a bucket. Errors: exists.
   virtual Task<Result<std::unique_ptr<Writer>>> create(std::string name, meta::Inode like) = 0;
   virtual Task<Result<Entry>> make(std::string name, meta::Inode like) = 0;  // any type but regular
   virtual Task<Result<std::unique_ptr<Writer>>> reopen(Entry file) = 0;

@@ -12,8 +12,8 @@ namespace claudefs::migrate {
 class Filter {
  public:
   Result<void> exclude(std::string_view pattern);  // errors: invalid_argument
-  // One pattern a line. Skips empty lines, and those that begin with '#' or ';'.
-  Result<void> exclude_lines(std::string_view lines);
+  // A user's text file, with one pattern a line. Skips empty lines, and those that begin with '#' or ';'.
+  Result<void> exclude_lines(std::string_view file);
   // `path` starts at the root of the transfer, without a slash. Time: path length times pattern length.
   bool excludes(std::string_view path, bool is_directory) const;
 

@@ -42,8 +42,9 @@ struct Counts {
   u64 copied_bytes = 0, resumed_bytes = 0;
   u64 expected_entries = 0, expected_bytes = 0;
   bool expected_all = false;
-  bool deletion_skipped = false;               // because of failures
+  bool deletion_skipped = false;               // or ended early, because of failures
   u64 owners_not_kept = 0;                     // that needs root
+  u64 state_not_copied = 0;                    // entries that ClaudeFS keeps for itself
   std::map<std::string, u64> xattrs_not_kept;  // by name; some dozen at most
 };
 

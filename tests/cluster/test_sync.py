@@ -8,16 +8,19 @@ import random
 import shutil
 import signal
 import subprocess
+import time
 
 import trees
 from changing_tree import ChangingTree
 from lib import IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, must, noise, tail, wait_for
+from s3_gateways import S3Gateway
 from snapshot_tools import admin, new_volume, snapshot
 from stores import MinioStore
 
 SCENARIO = {"area": "client", "limit": 500,
             "gate": ["round_trip", "unreadable_source", "deletion", "bucket_directory", "changing_source",
-                     "separated_links", "private_directories"]}
+                     "separated_links", "private_directories", "own_state", "overlap", "served_buckets",
+                     "single_failures"]}
 USER = 4321
 
 
@@ -164,6 +167,134 @@ def bucket_directory(pg):
     check(os.path.exists(mounted + "/.claudefs-s3/versions/old"), "old versions were deleted")
     snapshot(pg, "restore", "default/served@unserved")
     check(not any(files for _, _, files in os.walk(mounted)), "the restore has left files")
+
+
+def files_in(top):
+    return {os.path.relpath(os.path.join(parent, name), top) for parent, _, names in os.walk(top) for name in names}
+
+
+def own_state(pg):
+    source, url, mounted = places(pg, "stateful")
+    kept = {".claudefs-s3/versions/old", ".claudefs-conflicts/loser", "lost+found-1000-7/file", "lost+found.1f",
+            "gone/.claudefs-s3/uploads/part", "results/run"}
+    for name in (*kept, "gone/file"):
+        write(f"{mounted}/{name}")
+    for name in (".claudefs-s3/versions/other", "file"):
+        write(f"{source}/{name}")
+    for encoding, destination in (("utf-8-sig", url), ("utf-16", mounted)):
+        write(source + ".list", "results/\r\n*.tmp\r\n".encode(encoding))
+        report = sync(pg, "--delete", "--verify", "--exclude-from", source + ".list", source + "/", destination)
+        check(files_in(mounted) == kept | {"file"} and report["state_not_copied"] == 1, str(files_in(mounted)))
+    write(source + ".list", "results/\r\n".encode("utf-16-le"))
+    check("UTF-8" in sync(pg, "--delete", "--exclude-from", source + ".list", source + "/", url, code=1), "no mark")
+
+
+@contextlib.contextmanager
+def mounted_at(path, *arguments):
+    os.makedirs(path, exist_ok=True)
+    must(["mount", *arguments, path])
+    try:
+        yield
+    finally:
+        must(["umount", path])
+
+
+def overlap(pg):
+    """The source lies in the destination, by its own path or another one."""
+    local, url, mounted = places(pg, "overlap")
+    again = pg.mount_again() + "/overlap"
+    os.symlink(mounted + "/in", local + ".link")
+    for source, destination in ((url + "/in", url), (mounted + "/in", url), (url + "/in", mounted),
+                                (again + "/in", mounted), (local + ".link", again)):
+        shutil.rmtree(mounted, ignore_errors=True)
+        write(mounted + "/in/file")
+        sync(pg, "--delete-before", source + "/", destination)
+        check(files_in(mounted) == {"file", "in/file"}, f"{source} to {destination}: {files_in(mounted)}")
+    write(local + "/in/file", b"outer")
+    write(local + "/in/in/file", b"the inner one")
+    sync(pg, "--delete", local + "/in/", local, code=3)
+    sync(pg, "--delete", local + "/in/file", local + "/in/")
+    check(os.path.getsize(local + "/in/file") == 5, "the copy has overwritten its source")
+    write(local + "/name/name")
+    sync(pg, "--delete", local + "/name/name", local, code=3)
+    check(os.path.exists(local + "/name/name"), "a file has replaced its own directory")
+    if not IS_ROOT:
+        return
+    source, copy = local + ".source", local + ".copy"
+    for name in (source + "/part/file", copy + "/old/file"):
+        write(name)
+    for shown, point in ((source + "/part", copy + "/bound"), (copy + "/old", source + "/bound")):
+        with mounted_at(point, "--bind", shown):
+            check("bound" in sync(pg, "--delete-before", source + "/", copy, code=1)["error"], "no name of the mount")
+        os.rmdir(point)
+    with mounted_at(copy + "/bound", "--bind", mounted + "/in"):
+        write(mounted + "/in/file")
+        sync(pg, "--delete-before", url + "/", copy, code=3)
+    check(os.path.exists(mounted + "/in/file"), "--delete has emptied a mount")
+
+
+def served_buckets(pg):
+    """A bucket shows a directory of the volume, so the two can overlap."""
+    local, url, mounted = places(pg, "site")
+    pg.wait_level()
+    admin(pg, "s3", "bucket", "add", "site", "default/site")
+    key = json.loads(admin(pg, "s3", "key", "create", "--user", f"{os.getuid()}:{os.getgid()}", "--json").out)
+    env = clean_environment(pg.work) | {"AWS_ACCESS_KEY_ID": key["access_key"],
+                                        "AWS_SECRET_ACCESS_KEY": key["secret_key"]}
+    gateway = S3Gateway(pg, "s3", "--http")
+
+    def s3_sync(*arguments, code=0):
+        return sync(pg, "--endpoint", gateway.url, *arguments, code=code, env=env)
+
+    try:
+        for number, (source, destination, code) in enumerate((
+                ("s3://site/{}/in/", "s3://site/{}", 0), ("s3://site/{}/in/", url + "/{}", 3),
+                (mounted + "/{}/in/", "s3://site/{}", 3))):
+            for name in ("in/a/file", "in/b/file", "extra"):
+                write(f"{mounted}/{number}/{name}")
+            s3_sync("--delete-before", source.format(number), destination.format(number), code=code)
+            found = files_in(f"{mounted}/{number}")
+            check(found == {"in/a/file", "in/b/file", "a/file", "b/file"}, f"{source} to {destination}: {found}")
+        for source, destination in (("s3://site/3/", "s3://site/3/copy"), ("s3://site/3/", url + "/3/copy"),
+                                    (url + "/3/", "s3://site/3/copy")):
+            write(mounted + "/3/file")
+            for _ in range(2):
+                s3_sync("--delete", source, destination)
+            check(files_in(mounted + "/3") == {"file", "copy/file"}, f"{source} to {destination}: the copy was copied")
+        # A rollback to an older directory changes neither the mtime nor the ctime of its files.
+        for age, name in enumerate(("poor", "good")):
+            write(f"{local}/{name}/model", name.encode())
+            os.utime(f"{local}/{name}/model", (0, 10**9 - age))
+        wait_for(lambda: time.time() > os.stat(local + "/good/model").st_ctime + 1, 10, "the next second")
+        s3_sync(local + "/poor/", "s3://site/backup")
+        expect(s3_sync(local + "/good/", "s3://site/backup"), replaced=1)
+        expect(s3_sync(local + "/good/", "s3://site/backup"), unchanged=1)
+    finally:
+        gateway.stop()
+
+
+def single_failures(pg):
+    """A file that does not fit, or cannot be deleted, fails alone. A full destination ends the run."""
+    if not IS_ROOT:
+        raise Skip("needs root, for a small file system")
+    source, _, mounted = places(pg, "single")
+    names = {f"{number}/file" for number in range(40)}
+    for name in names:
+        write(f"{source}/{name}")
+    write(source + "/large", noise("single", 3 << 20))
+    with mounted_at(source + ".small", "-t", "tmpfs", "-o", "size=2m", "small"):
+        expect(sync(pg, "--jobs", "1", source + "/", source + ".small", code=3), created=80, updated=None, failed=1)
+        call(["cp", source + "/large", source + ".small/filler"])
+        sync(pg, source + "/", source + ".small/more", code=1)
+    for name in names:
+        write(f"{mounted}/{name}")
+        write(f"{mounted}/tree/{name}")
+    locked = [f"{mounted}/{name}" for name in ("7/file", "tree/7/file", "tree/30/file")]
+    must(["chattr", "+i", *locked])
+    os.mkdir(source + ".empty")
+    report = sync(pg, "--delete", "--jobs", "1", source + ".empty/", mounted, code=3)
+    expect(report, deleted=154, updated=None, failed=3)
+    must(["chattr", "-i", *locked])
 
 
 def verification(pg):
@@ -675,7 +806,8 @@ def run(context):
              (leftovers,), (patterns, context.pick(60, 200, 2000)), (shards, files), (no_space,),
              (renamed_under_quota,), (private_directories,), (replaced_root,), (deleted_snapshot,),
              (replaced_subdirectory,), (overlapping_runs,), (overlapping_resume,), (default_retention,),
-             (wrong_destination,), (reserved_names,), (interrupt_in_outage,)]
+             (own_state,), (overlap,), (served_buckets,), (single_failures,), (wrong_destination,),
+             (reserved_names,), (interrupt_in_outage,)]
     if not context.only or {"bucket", "removed_prefix", "outdated_upload"} & set(context.only):
         store = start_store(context.work)
         steps += [(bucket, store), (removed_prefix, store), (outdated_upload, store)]

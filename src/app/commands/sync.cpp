@@ -50,7 +50,8 @@ Result<migrate::Job> sync_job_of(const SyncFlags& flags, StoreAccess& access) {
   for (const std::string& pattern : flags.excludes) TRY(options.filter.exclude(pattern));
   for (const std::string& file : flags.exclude_files) {
     TRY_ASSIGN(const std::string lines, read_file(file));
-    TRY(options.filter.exclude_lines(lines));
+    if (const Result<void> added = options.filter.exclude_lines(lines); !added)
+      return fail(added.error().code, fmt::format("--exclude-from {}: {}", file, added.error().text));
   }
   const migrate::Location& bucket =
       job.source.kind == migrate::Location::Kind::bucket ? job.source : job.destination;

@@ -101,6 +101,7 @@ void SyncReport::print_json(const Result<void>& outcome, double seconds) const {
            {"verified", progress_.verify.counts.unchanged},
            {"deletion_skipped", counts.deletion_skipped},
            {"owners_not_kept", counts.owners_not_kept},
+           {"state_not_copied", counts.state_not_copied},
            {"xattrs_not_kept", counts.xattrs_not_kept},
            {"failures", Json::array()},
            {"changes", Json::array()}};
@@ -126,6 +127,10 @@ void SyncReport::print_text(double seconds) const {
     text +=
         fmt::format("{} entries did not keep their owner or group: that needs root, without root squash\n",
                     counts.owners_not_kept);
+  if (counts.state_not_copied != 0)
+    text +=
+        fmt::format("{} entries with ClaudeFS's own state were left out, such as a bucket's old versions\n",
+                    counts.state_not_copied);
   for (const auto& [name, count] : counts.xattrs_not_kept)
     text += fmt::format("{} entries did not keep the attribute {}\n", count, printable_path(name));
   std::fputs(text.c_str(), stdout);

@@ -1,7 +1,6 @@
 #include <algorithm>
 
 #include "meta/acl.h"
-#include "meta/s3_state.h"
 #include "migrate/detail/run.h"
 
 namespace claudefs::migrate {
@@ -45,11 +44,9 @@ void add_xattr_changes(const Run& run, const Xattrs& wanted, const Xattrs& prese
 
 }  // namespace
 
-bool has_same_time(const Run& run, const meta::Inode& source, const meta::Inode& copy) {
-  if (!run.to_posix) return copy.modified.seconds > source.modified.seconds;
+bool has_same_time(meta::Time source, meta::Time copy) {
   // Lustre, for example, keeps whole seconds.
-  return source.modified.seconds == copy.modified.seconds &&
-         (source.modified.nanoseconds == copy.modified.nanoseconds || copy.modified.nanoseconds == 0);
+  return source.seconds == copy.seconds && (source.nanoseconds == copy.nanoseconds || copy.nanoseconds == 0);
 }
 
 Task<Result<void>> load_xattrs(Run& run, Folder& folder, Entry& entry) {
@@ -79,8 +76,8 @@ void count_losses(Run& run, const Entry& source) {
 Change difference(const Run& run, const Entry& source, const Entry& copy) {
   Change change;
   const meta::Inode &wanted = source.inode, &present = copy.inode;
-  if (!run.to_posix || meta::is_settled_s3_state(source.name, wanted, present)) return change;
-  if (!has_same_time(run, wanted, present) && (run.from_posix || !source.is_directory())) {
+  if (!run.to_posix) return change;
+  if (!has_same_time(wanted.modified, present.modified) && (run.from_posix || !source.is_directory())) {
     change.modified = wanted.modified;
     change.accessed = wanted.accessed;
   }

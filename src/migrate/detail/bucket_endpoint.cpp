@@ -34,14 +34,14 @@ Task<Result<std::optional<Entry>>> first_key(objects::S3Client& client, std::str
   }
 }
 
-Entry prefix_entry(std::string name) {
-  return {.name = std::move(name), .inode = {.type = FileType::directory}, .xattrs = Xattrs()};
-}
-
 class BucketFolder final : public Folder {
  public:
-  BucketFolder(runtime::Executor& executor, objects::S3Client& client, std::string prefix)
-      : executor_(executor), client_(client), prefix_(std::move(prefix)), loading_(executor) {}
+  BucketFolder(runtime::Executor& executor, objects::S3Client& client, std::string bucket, std::string prefix)
+      : executor_(executor),
+        client_(client),
+        bucket_(std::move(bucket)),
+        prefix_(std::move(prefix)),
+        loading_(executor) {}
 
   Task<Result<std::vector<Entry>>> list() override {
     std::vector<Entry> entries;
@@ -68,20 +68,26 @@ class BucketFolder final : public Folder {
     co_return fail(Errc::not_found, "no such object");
   }
   Task<Result<Xattrs>> read_xattrs(Entry) override { co_return Xattrs(); }
+  Task<Result<std::optional<meta::Time>>> recorded_time(Entry object) override {
+    const runtime::HttpRequest request{.method = "HEAD"};
+    const auto reply = co_await client_.request(prefix_ + object.name, {}, request).result();
+    if (reply) co_return parse_mtime(reply->field(kMtimeHeader));
+    // An account for backups may be unable to read.
+    if (is_retryable(reply.error().code)) co_return fail(reply.error());
+    co_return std::optional<meta::Time>();
+  }
   Task<Result<std::unique_ptr<Folder>>> open(Entry directory) override {
-    co_return std::make_unique<BucketFolder>(
-        executor_, client_, directory.name == "." ? prefix_ : prefix_ + directory.name + "/");
+    co_return std::make_unique<BucketFolder>(executor_, client_, bucket_, prefix_of(directory.name));
   }
   Task<Result<std::unique_ptr<Reader>>> read(Entry file) override {
     co_return object_reader(client_, prefix_ + file.name, file);
   }
   Task<Result<std::unique_ptr<Writer>>> create(std::string name, meta::Inode like) override {
-    co_return object_writer(client_, prefix_ + name,
-                            {.name = name, .inode = {.size = like.size}, .xattrs = Xattrs()});
+    co_return object_writer(
+        client_, prefix_ + name,
+        {.name = name, .inode = {.size = like.size, .modified = like.modified}, .xattrs = Xattrs()});
   }
-  Task<Result<Entry>> make(std::string name, meta::Inode) override {
-    co_return prefix_entry(std::move(name));
-  }
+  Task<Result<Entry>> make(std::string name, meta::Inode) override { co_return prefix_entry(name); }
   Task<Result<void>> remove(Entry entry) override {  // of a prefix: its marker, if it has one
     const runtime::HttpRequest request{.method = "DELETE"};
     const auto reply =
@@ -96,6 +102,16 @@ class BucketFolder final : public Folder {
   Task<Result<void>> rename(std::string, std::string) override { co_return fail(Errc::unsupported); }
 
  private:
+  std::string prefix_of(const std::string& name) const {
+    return name == "." ? prefix_ : prefix_ + name + "/";
+  }
+  Entry prefix_entry(const std::string& name) const {
+    return {.name = name,
+            .inode = {.type = FileType::directory},
+            .xattrs = Xattrs(),
+            .prefix = bucket_ + "/" + prefix_of(name)};
+  }
+
   // One request then answers stat() for all names of a small directory.
   Task<Result<void>> load_first_page() {
     const runtime::Mutex::Guard alone = co_await loading_.lock();
@@ -114,6 +130,7 @@ class BucketFolder final : public Folder {
     for (Entry& entry : entries) {
       std::string& name = entry.name;
       const bool is_below = name.starts_with(prefix_);
+      if (entry.is_directory()) entry.prefix = bucket_ + "/" + name;
       if (is_below) name.erase(0, prefix_.size());
       if (entry.is_directory() && name.ends_with('/')) name.pop_back();
       entry.xattrs.emplace();
@@ -140,7 +157,7 @@ class BucketFolder final : public Folder {
 
   runtime::Executor& executor_;
   objects::S3Client& client_;
-  const std::string prefix_;
+  const std::string bucket_, prefix_;
   std::optional<std::string> token_ = "";  // empty: the listing has ended
   std::set<std::string> objects_;
   runtime::Mutex loading_;
@@ -150,7 +167,8 @@ class BucketFolder final : public Folder {
 
 class BucketEndpoint final : public Endpoint {
  public:
-  BucketEndpoint(runtime::Env& env, objects::S3Client& client) : env_(env), client_(client) {}
+  BucketEndpoint(runtime::Env& env, objects::S3Client& client, std::string bucket)
+      : env_(env), client_(client), bucket_(std::move(bucket)) {}
 
   Task<Result<std::unique_ptr<Folder>>> open(std::string path, bool create) override {
     while (path.starts_with('/')) path.erase(0, 1);
@@ -161,7 +179,7 @@ class BucketEndpoint final : public Endpoint {
     // A mistyped source must not look like an empty one.
     if (!co_await first_key(client_, path) && !create && !path.empty())
       co_return fail(Errc::not_found, "no object has this prefix");
-    co_return std::make_unique<BucketFolder>(env_.executor(), client_, path);
+    co_return std::make_unique<BucketFolder>(env_.executor(), client_, bucket_, path);
   }
   Task<Result<void>> sync() override { co_return Result<void>(); }
   meta::Caller caller() const override { return {}; }
@@ -170,12 +188,13 @@ class BucketEndpoint final : public Endpoint {
  private:
   runtime::Env& env_;
   objects::S3Client& client_;
+  const std::string bucket_;
 };
 
 }  // namespace
 
-std::unique_ptr<Endpoint> bucket_endpoint(runtime::Env& env, objects::S3Client& client) {
-  return std::make_unique<BucketEndpoint>(env, client);
+std::unique_ptr<Endpoint> bucket_endpoint(runtime::Env& env, objects::S3Client& client, std::string bucket) {
+  return std::make_unique<BucketEndpoint>(env, client, std::move(bucket));
 }
 
 }  // namespace claudefs::migrate

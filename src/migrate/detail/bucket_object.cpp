@@ -73,7 +73,9 @@ class ObjectWriter final : public Writer {
  private:
   Task<Result<runtime::HttpReply>> send(std::string method, objects::S3Query query,
                                         std::vector<Buffer> body) {
-    return client_.request(key_, std::move(query), {.method = std::move(method), .body = std::move(body)});
+    runtime::HttpRequest request{.method = std::move(method), .body = std::move(body)};
+    if (upload_.empty()) request.fields.push_back({kMtimeHeader, format_mtime(entry_.inode.modified)});
+    return client_.request(key_, std::move(query), std::move(request));
   }
 
   // Some stores want all parts but the last to be equal.

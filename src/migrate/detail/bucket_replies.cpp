@@ -93,6 +93,18 @@ Result<BucketPage> parse_bucket_page(std::string_view xml) {
   return page;
 }
 
+std::string format_mtime(meta::Time time) { return fmt::format("{}.{:09}", time.seconds, time.nanoseconds); }
+
+std::optional<meta::Time> parse_mtime(std::string_view text) {
+  const std::size_t point = std::min(text.find('.'), text.size());
+  std::string fraction(text.substr(std::min(point + 1, text.size())));
+  fraction.resize(9, '0');
+  meta::Time time;
+  if (!read_number(text.substr(0, point), time.seconds) || !read_number(fraction, time.nanoseconds))
+    return std::nullopt;
+  return time;
+}
+
 Result<std::string> find_element(std::string_view xml, std::string_view path) {
   std::optional<std::string> found;
   xml.remove_prefix(std::min(xml.find('<'), xml.size()));  // a store may send spaces while it works

@@ -12,7 +12,13 @@ Task<Result<bool>> is_current(Run& run, const Item& item, const Entry& copy) {
   if (wanted.type != FileType::regular) co_return true;
   if (wanted.size != present.size || item.copy_is_stale) co_return false;
   if (run.options.checksum) co_return co_await has_same_content(run, item, copy);
-  co_return has_same_time(run, wanted, present);
+  if (run.to_posix) co_return has_same_time(wanted.modified, present.modified);
+  // An object in the source may be replaced twice within the second that its time shows.
+  if (!run.from_posix && present.modified.seconds <= wanted.modified.seconds) co_return false;
+  const std::optional<meta::Time> recorded = co_await item.to->recorded_time(copy);
+  if (recorded) co_return has_same_time(wanted.modified, *recorded);
+  // The ctime shows a rename, or a write that has restored the mtime.
+  co_return present.modified.seconds > std::max(wanted.modified.seconds, wanted.changed.seconds);
 }
 
 Result<void> check_replaceable(const Run& run, const std::optional<Entry>& old) {
@@ -29,7 +35,8 @@ Task<Result<void>> clear_partial(Folder& folder, std::string name) {
 Task<Result<void>> put_in_place(Run& run, const Item& item, std::string temporary, std::optional<Entry> old) {
   if (old && old->is_directory() && !co_await remove_tree(run, *item.to, *old, item.path)) {
     co_await clear_partial(*item.to, temporary);
-    co_return fail(Errc::not_empty, "the destination has a directory of this name, with excluded entries");
+    co_return fail(Errc::not_empty,
+                   "the destination has a directory of this name, with entries that must stay");
   }
   const Result<void> renamed = co_await item.to->rename(temporary, item.name).result();
   // Default retention would lock it, too.
@@ -80,7 +87,7 @@ Task<Result<bool>> update_copy(Run& run, const Item& item, Entry& copy) {
   co_return true;
 }
 
-// An object has the time of its upload, so no later run would notice a change between the read and then.
+// An account that cannot read has only the time of the upload, and would not notice a change before then.
 Task<Result<void>> check_upload(Item& item) {
   const Result<Entry> now = co_await item.from->stat_uncached(item.source.name).result();
   if (!now && now.error().code != Errc::not_found) co_return fail(now.error());

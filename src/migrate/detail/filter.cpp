@@ -7,6 +7,8 @@
 
 #include <fmt/format.h>
 
+#include "base/user_text.h"
+
 namespace claudefs::migrate {
 namespace {
 
@@ -71,8 +73,13 @@ Result<void> Filter::exclude(std::string_view text) {
   return {};
 }
 
-Result<void> Filter::exclude_lines(std::string_view lines) {
-  while (!lines.empty()) {
+Result<void> Filter::exclude_lines(std::string_view file) {
+  TRY_ASSIGN(const std::string text, decode_user_text(file));
+  // As in UTF-16 without a mark, or the output of `find -print0`. Such patterns would protect nothing.
+  if (text.contains('\0'))
+    return fail(Errc::invalid_argument, "it has NUL bytes; save it as UTF-8, with one pattern a line");
+  for (std::string_view lines = text; !lines.empty();) {
+    if (lines.starts_with("\xef\xbb\xbf")) lines.remove_prefix(3);  // files that were concatenated
     const std::string_view line = lines.substr(0, lines.find_first_of("\r\n"));
     if (!line.empty() && line[0] != '#' && line[0] != ';') TRY(exclude(line));
     lines.remove_prefix(std::min(line.size() + 1, lines.size()));

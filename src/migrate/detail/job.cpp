@@ -3,6 +3,7 @@
 #include <charconv>
 
 #include "meta/session_volume.h"
+#include "migrate/detail/local_mounts.h"
 #include "migrate/endpoints.h"
 
 namespace claudefs::migrate {
@@ -31,7 +32,7 @@ Task<Result<void>> open_side(runtime::Env& env, const Job& job, const Location& 
     side.http = co_await runtime::Http::create(
         env, {.connections = job.options.jobs, .authorities = options.authorities});
     side.s3 = objects::open_s3_client(env, *side.http, options, job.credentials);
-    side.endpoint = bucket_endpoint(env, *side.s3);
+    side.endpoint = bucket_endpoint(env, *side.s3, location.container);
   } else {
     bootstrap::ConnectOptions options{.cluster_file = job.cluster_file, .name = "sync"};
     options.files.volume = location.container;
@@ -119,6 +120,9 @@ Result<void> parse_shard(std::string_view text, SyncOptions& options) {
 }
 
 Task<Result<void>> run_job(runtime::Env& env, Job job, JobProgress& progress) {
+  if (job.options.delete_extra && job.source.kind == Location::Kind::local &&
+      job.destination.kind == Location::Kind::local)
+    co_await check_local_mounts(env, job.source.path, job.destination.path, &job.options.filter);
   co_await run_pass(env, job, progress.copy);
   if (!job.then_verify || job.options.dry_run) co_return Result<void>();
   // With new sessions, so that nothing comes from the writer's cache.

@@ -83,6 +83,7 @@ Result<Entry> stat_local(int directory, const std::string& name) {
       ::statx(directory, name.c_str(), AT_SYMLINK_NOFOLLOW, STATX_BASIC_STATS | STATX_BTIME, &about),
       "stat"));
   Entry entry{.name = name, .device = makedev(about.stx_dev_major, about.stx_dev_minor)};
+  entry.is_mount_point = (about.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
   const bool is_device = S_ISCHR(about.stx_mode) || S_ISBLK(about.stx_mode);
   meta::Inode& inode = entry.inode;
   inode = {.id = InodeId{about.stx_ino},

@@ -15,6 +15,26 @@ Task<bool> is_read_only(Folder* root) {
   co_return !changed && changed.error().code == Errc::read_only;
 }
 
+// Whether all other entries would fail too, each after its timeout. A single one may also lack space, as a
+// large extended attribute does on ext4, or be unavailable.
+Task<bool> affects_whole_side(Run* run, Errc code) {
+  constexpr u64 kProbeBytes = 64_KiB;
+  const auto is_outage = [](Errc found) { return found == Errc::timed_out || found == Errc::unavailable; };
+  if (is_outage(code)) {
+    const std::string unused = fmt::format("{}{:016x}", kProbePrefix, run->env.random().next());
+    for (Folder* const side : {run->source_folder, run->destination_folder}) {
+      if (side == nullptr) continue;
+      const Result<Entry> found = co_await side->stat_uncached(unused).result();
+      if (!found && is_outage(found.error().code)) co_return true;
+    }
+  }
+  if (run->options.dry_run) co_return false;
+  if (code == Errc::read_only) co_return co_await is_read_only(run->destination_folder);
+  Folder& top = run->destination_directory ? *run->destination_directory : *run->destination_folder;
+  const Result<bool> written = co_await write_probe(*run, top, kProbeBytes, nullptr).result();
+  co_return !written && (written.error().code == Errc::no_space || is_outage(written.error().code));
+}
+
 }  // namespace
 
 std::string_view name_of(Action action) {
@@ -39,7 +59,8 @@ bool Run::is_mine(std::string_view key) const {
 }
 
 bool Run::skips(const std::string& path, const Entry& entry) const {
-  return entry.name.starts_with(kPartialPrefix) || options.filter.excludes(path, entry.is_directory()) ||
+  return entry.name.starts_with(kPartialPrefix) || entry.name.starts_with(kProbePrefix) ||
+         is_own_state(entry.name) || options.filter.excludes(path, entry.is_directory()) ||
          is_same_directory(entry, destination_root, false);
 }
 
@@ -75,12 +96,13 @@ Task<void> Run::note_error(std::string path, Error error) {
   if (error.text.empty()) error.text = name_of(error.code);
   if (lacks_space(error.code) && options.delete_extra && !options.delete_before)
     error.text += "; --delete-before frees space before it copies";
-  // All other entries would fail too, each after its timeout.
-  bool is_fatal =
-      error.code == Errc::no_space || error.code == Errc::timed_out || error.code == Errc::unavailable;
-  if (error.code == Errc::read_only && !options.dry_run) is_fatal = co_await is_read_only(destination_folder);
   note_failure(path, error);
-  if (is_fatal && !progress.abort) progress.abort = std::move(error);
+  if (error.code != Errc::no_space && error.code != Errc::timed_out && error.code != Errc::unavailable &&
+      error.code != Errc::read_only)
+    co_return;
+  const runtime::Mutex::Guard alone = co_await diagnosing.lock();
+  if (!progress.abort && co_await affects_whole_side(this, error.code) && !progress.abort)
+    progress.abort = std::move(error);
 }
 
 Task<void> Run::pace(u64 bytes) {
@@ -94,13 +116,8 @@ std::string join_path(const std::string& directory, const std::string& name) {
   return directory.empty() ? name : directory + "/" + name;
 }
 
-bool is_same_directory(const Entry& entry, const std::optional<Entry>& other, bool in_doubt) {
-  if (!other || !entry.is_directory() || entry.inode.id == InodeId{} || entry.inode.id != other->inode.id)
-    return false;
-  if ((entry.device == 0) == (other->device == 0)) return entry.device == other->device;
-  // Two clusters give directories of the same path the same number.
-  if (entry.inode.born == meta::Time{} || other->inode.born == meta::Time{}) return in_doubt;
-  return entry.inode.born == other->inode.born;
+bool is_unreplaced(const Entry& entry, const std::optional<Entry>& other) {
+  return other && entry.device == other->device && is_same_directory(entry, other, true);
 }
 
 Task<Result<std::optional<Entry>>> find_entry(Folder* folder, std::string name) {

@@ -10,6 +10,8 @@ namespace claudefs::migrate {
 using FolderPtr = std::unique_ptr<Folder>;
 
 inline constexpr std::string_view kPartialPrefix = ".claudefs-sync-";
+// The S3 gateway hides names that begin with ".claudefs-".
+inline constexpr std::string_view kProbePrefix = ".claudefs_sync_probe-";
 inline constexpr std::string_view kCheckpointXattr = "user.claudefs.sync";
 
 // A source entry and its place on the other side.
@@ -57,10 +59,12 @@ struct Run {
 
   bool is_mine(std::string_view key) const;  // for this shard
   bool skips(const std::string& path, const Entry& entry) const;
+  bool is_below_root(const Item& item) const { return item.from != source_folder; }
   Result<void> check_running() const;
   void note(Action action, const std::string& path);
   void note_failure(const std::string& path, Error error);
-  Task<void> note_error(std::string path, Error error);  // the same, but it may end the run
+  // The same, but it ends the run if a whole side has this error.
+  Task<void> note_error(std::string path, Error error);
   Task<void> pace(u64 bytes);
 
   runtime::Env& env;
@@ -74,9 +78,17 @@ struct Run {
   // Hard-linked files of the destination that are the copy of some source file, and their names yet to come.
   std::map<FileNumber, u32> claimed_copies;
   Side source;
+  Folder* source_folder = nullptr;
   Folder* destination_folder = nullptr;                // what Endpoint::open has returned
   bool has_copied = false;                             // the copy pass has ended
   std::optional<Entry> source_root, destination_root;  // one may lie in the other
+  // The source's root, or the directory of a single file.
+  FolderPtr source_directory;
+  std::optional<Entry> source_directory_entry;
+  std::vector<Entry> source_samples;  // some of its entries, if a bucket may show it under another name
+  FolderPtr destination_directory;    // that of `destination_root`
+  std::string destination_name;       // its last component
+  runtime::Mutex diagnosing{env.executor()};
   runtime::Pacer pacer{std::chrono::milliseconds(100)};
   runtime::Instant space_expected_until{};  // from --delete-before
 };
@@ -90,9 +102,8 @@ Task<Result<T>> in_source(Task<Result<T>> call) {
 }
 
 std::string join_path(const std::string& directory, const std::string& name);
-// Also between a mount and its volume. `in_doubt` is the answer if the kernel does not tell the time of
-// birth.
-bool is_same_directory(const Entry& entry, const std::optional<Entry>& other, bool in_doubt);
+// Whether one endpoint has returned the same directory twice.
+bool is_unreplaced(const Entry& entry, const std::optional<Entry>& other);
 // Empty if there is no such name, or no folder.
 Task<Result<std::optional<Entry>>> find_entry(Folder* folder, std::string name);
 // The same for the place of `item`. Errors: read_only, if the destination keeps that name for itself.
@@ -108,8 +119,25 @@ std::string shard_key(const Entry& entry, const std::string& path);
 // The same in every run, so that the next one finds what this one leaves.
 std::string partial_name(const std::string& name);
 
+// overlap.cpp
+// Also through two mounts, or a mount and its volume. `in_doubt` is the answer if the kernel does not tell
+// the time of birth.
+bool is_same_directory(const Entry& entry, const std::optional<Entry>& other, bool in_doubt);
+// The entries that the S3 gateway, replication and restores work with. They are neither copied nor deleted.
+bool is_own_state(std::string_view name);
+// Where a file system has put rescued files, which exist nowhere else. They are not deleted.
+bool is_lost_and_found(std::string_view name);
+Task<Result<void>> open_source_directory(Run& run, Item root);
+// Whether this directory of the destination is the source's. A bucket's prefix has no identity to compare
+// with a directory or another bucket, so if it has the same entries, a probe decides. A dry run makes none.
+Task<Result<bool>> is_source_directory(Run& run, Entry directory, Folder& opened);
+// The same for a directory of the source and the destination's root.
+Task<Result<bool>> is_destination_directory(Run& run, Entry directory, Folder& opened);
+// Writes a temporary file of this size, and returns whether `watched`, which may be null, shows it too.
+Task<Result<bool>> write_probe(Run& run, Folder& folder, u64 bytes, Folder* watched);
+
 // attributes.cpp
-bool has_same_time(const Run& run, const meta::Inode& source, const meta::Inode& copy);
+bool has_same_time(meta::Time source, meta::Time copy);
 Task<Result<void>> load_xattrs(Run& run, Folder& folder, Entry& entry);
 // Closed to others until it is complete and has its owner. From a bucket: the usual mode.
 meta::Inode initial_inode(const Run& run, const Entry& source);
@@ -138,7 +166,7 @@ Task<Result<void>> check_source_root(Run& run);
 
 // deletion.cpp
 Task<Result<void>> delete_extra(Run& run, Item directory);
-// Returns false if excluded entries remain.
+// Returns false if protected entries remain, or such as have failed, which it reports.
 Task<Result<bool>> remove_tree(Run& run, Folder& parent, Entry entry, std::string path);
 
 }  // namespace claudefs::migrate

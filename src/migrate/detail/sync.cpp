@@ -18,6 +18,11 @@ Place place_of(const std::string& path) {
   return {slash == std::string::npos ? "." : path.substr(0, slash + 1), name};
 }
 
+std::string last_component(std::string path) {
+  while (path.ends_with('/')) path.pop_back();
+  return path.substr(path.rfind('/') + 1);
+}
+
 Error of_side(const char* side, const std::string& path, Error error) {
   error.text = fmt::format("{} '{}': {}", side, path, error.text.empty() ? name_of(error.code) : error.text);
   return error;
@@ -70,10 +75,16 @@ Task<void> delete_pass(Run& run, Item item) {
 
 Task<Result<void>> run_passes(Run& run, Item item) {
   run.source_root = item.source;
+  run.source_folder = item.from;
   run.destination_folder = item.to;
   if (!item.path.empty() && run.options.filter.excludes(item.path, item.source.is_directory()))
     co_return Result<void>();
   if (!item.source.is_directory() && !run.is_mine(item.path)) co_return Result<void>();
+  if (const Result<void> opened = co_await open_source_directory(run, item).result(); !opened) {
+    co_await run.note_error(item.path, of_side("source", run.source.path, opened.error()));
+    run.counts.deletion_skipped = run.options.delete_extra;
+    co_return Result<void>();
+  }
   const bool deletes = run.options.delete_extra && item.source.is_directory();
   const bool deletes_before = deletes && run.options.delete_before && !run.options.verify;
   runtime::Scope estimating(run.env.executor());
@@ -101,7 +112,7 @@ Task<Result<void>> check_source_root(Run& run) {
   Roots now;
   const Result<void> opened = co_await in_source(open_source(run.source, now)).result();
   if (!opened && opened.error().code != Errc::not_found) co_return opened;
-  if (opened && (!run.from_posix || is_same_directory(now.item.source, run.source_root, true)))
+  if (opened && (!run.from_posix || is_unreplaced(now.item.source, run.source_root)))
     co_return Result<void>();
   co_return fail(Errc::busy, "the source directory was moved, replaced or removed during the run; run again");
 }
@@ -117,6 +128,7 @@ Task<Result<void>> sync(runtime::Env& env, Side source, Side destination, SyncOp
   if (const Result<void> opened = co_await open_destination(run, destination, roots).result(); !opened)
     co_return fail(of_side("destination", destination.path, opened.error()));
   roots.item.to = roots.to.get();
+  run.destination_name = roots.item.name == "." ? last_component(destination.path) : roots.item.name;
   co_await run_passes(run, roots.item);
   Result<void> durable;
   if (!run.options.dry_run) durable = co_await destination.endpoint->sync().result();

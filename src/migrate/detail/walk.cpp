@@ -30,10 +30,23 @@ Task<Result<void>> copy_permissions(Folder& parent, Entry& copy, const Change& w
   co_return Result<void>();
 }
 
+Task<Result<void>> check_not_source(Run& run, Folder& parent, Entry copy) {
+  bool is_source = is_same_directory(copy, run.source_directory_entry, false);
+  if (!is_source && !run.source_samples.empty()) {
+    // What cannot be opened or probed cannot be written either.
+    const Result<FolderPtr> opened = co_await parent.open(copy).result();
+    is_source = opened && (co_await is_source_directory(run, copy, **opened).result()).value_or(false);
+  }
+  if (!is_source) co_return Result<void>();
+  co_return fail(Errc::invalid_argument,
+                 "its copy would overwrite the source itself; rename it, or use --exclude");
+}
+
 Task<Result<Prepared>> prepare_directory(Run& run, const Item& item) {
   const bool reports = run.is_mine(item.path) && run.to_posix;
   std::optional<Entry> copy = co_await find_copy(item);
   if (copy && copy->is_directory()) {
+    if (run.is_below_root(item)) co_await check_not_source(run, *item.to, *copy);
     co_await load_xattrs(run, *item.to, *copy);
     Change change = difference(run, item.source, *copy);
     if (run.options.shards > 1) change.accessed = change.modified = std::nullopt;  // other shards are at work
@@ -68,6 +81,8 @@ Task<Result<void>> start_entries(Run& run, const Item& parent, Folder& from, con
     for (Entry& entry : page) {
       co_await run.check_running();
       std::string path = join_path(parent.path, entry.name), name = entry.name;
+      if (is_own_state(name) && run.is_mine(path) && !run.options.filter.excludes(path, entry.is_directory()))
+        ++run.counts.state_not_copied;
       if (run.skips(path, entry) ||
           (!entry.is_directory() && !entry.error && !run.is_mine(shard_key(entry, path))))
         continue;
@@ -96,11 +111,16 @@ Task<Result<void>> sync_directory(Run& run, Item& item) {
       item.source = std::move(*opened);
     }
   }
+  if (run.is_below_root(item) && co_await in_source(is_destination_directory(run, item.source, *from)))
+    co_return Result<void>();
   std::vector<Entry> page = co_await in_source(from->list());
   co_await load_xattrs(run, *item.from, item.source);
   count_losses(run, item.source);
   const Prepared to = co_await prepare_directory(run, item);
-  if (!run.destination_root) run.destination_root = to.folder ? co_await to.folder->stat(".") : Entry();
+  if (!run.is_below_root(item) && to.folder) {
+    run.destination_root = co_await to.folder->stat(".");
+    run.destination_directory = co_await to.folder->open(*run.destination_root);
+  }
   runtime::Scope children(run.env.executor());
   const Result<void> listed =
       co_await start_entries(run, item, *from, to, std::move(page), children).result();

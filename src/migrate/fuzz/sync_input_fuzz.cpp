@@ -1,5 +1,6 @@
-// Patterns, options and the replies of an S3 server.
+// Patterns, options, the mount table and the replies of an S3 server.
 #include "migrate/detail/bucket_replies.h"
+#include "migrate/detail/local_mounts.h"
 #include "migrate/job.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
@@ -13,5 +14,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   (void)parse_bandwidth(text);
   (void)parse_bucket_page(text);
   (void)find_element(text, "/a/b");
+  if (const auto time = parse_mtime(text)) CFS_CHECK(parse_mtime(format_mtime(*time)) == time);
+  (void)check_mounts(parse_mount_table(text), "/a/", "/b/", "", options.filter);
   return 0;
 }

@@ -1,6 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "migrate/detail/bucket_replies.h"
+#include "migrate/detail/local_mounts.h"
 #include "migrate/job.h"
 
 namespace claudefs::migrate {
@@ -35,6 +36,42 @@ TEST(Filter, DoesNotBacktrack) {
   std::string pattern;
   for (int i = 0; i < 100; ++i) pattern += "**a";
   EXPECT_FALSE(excludes(pattern + "b", std::string(4000, 'a')));
+}
+
+TEST(Filter, ReadsListsFromWindowsEditors) {
+  using std::string_view_literals::operator""sv;
+  for (const auto list :
+       {"\xef\xbb\xbfx/\r\ny\r\n"sv, "\xff\xfex\0/\0\r\0\n\0y\0"sv, "y\n\xef\xbb\xbfx/"sv}) {
+    Filter filter;
+    ASSERT_TRUE(filter.exclude_lines(list));
+    EXPECT_TRUE(filter.excludes("x", true) && filter.excludes("y", false));
+  }
+  for (const auto wrong : {"x\0\n\0"sv, "\xff\xfex"sv}) EXPECT_FALSE(Filter().exclude_lines(wrong));
+}
+
+TEST(LocalMounts, AreRefusedOnlyIfTheyShowAPartOfTheOtherSide) {
+  const auto allows = [](const std::string& mount, const char* source, const char* destination) {
+    Filter filter;
+    EXPECT_TRUE(filter.exclude("/skipped"));
+    const auto table = parse_mount_table("1 0 8:1 / / rw - ext4 a rw\n2 1 " + mount + " rw - ext4 a rw\n");
+    return check_mounts(table, source, destination, "", filter).has_value();
+  };
+  EXPECT_FALSE(allows("8:1 /a\\040b/part /to/m", "/a b/", "/to/"));
+  EXPECT_FALSE(allows("8:1 /to/old /from/m", "/from/", "/to/"));
+  EXPECT_FALSE(allows("8:1 /from/x /from/to/m", "/from/", "/from/to/"));
+  EXPECT_TRUE(allows("8:1 /from/part /to/skipped/m", "/from/", "/to/"));
+  EXPECT_TRUE(allows("8:1 /from2 /to/m", "/from/", "/to/"));
+  EXPECT_TRUE(allows("8:2 /from/part /to/m", "/from/", "/to/"));
+  EXPECT_TRUE(allows("8:2 / /backup", "/", "/backup/"));
+  EXPECT_TRUE(allows("8:2 / /backup/m", "/", "/backup/"));
+  EXPECT_TRUE(allows("8:2 / /to/from/m", "/to/from/", "/to/"));
+}
+
+TEST(BucketReplies, RecordedTimesHaveAnOptionalFraction) {
+  EXPECT_EQ(parse_mtime(format_mtime({-5, 70})), (meta::Time{-5, 70}));
+  EXPECT_EQ(parse_mtime("12.5"), (meta::Time{12, 500'000'000}));
+  EXPECT_EQ(parse_mtime("12"), (meta::Time{12, 0}));
+  for (const char* wrong : {"", ".5", "1.x", "1.-2", "2026-01-01"}) EXPECT_FALSE(parse_mtime(wrong)) << wrong;
 }
 
 TEST(Job, ParsesItsOptions) {

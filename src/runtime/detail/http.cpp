@@ -273,7 +273,9 @@ class CurlHttp final : public Http {
       set(CURLOPT_SEEKFUNCTION, on_seek);
       set(CURLOPT_SEEKDATA, &transfer);
     }
-    if (request.method != "GET" && request.method != "PUT")
+    if (request.method == "HEAD")
+      set(CURLOPT_NOBODY, 1L);
+    else if (request.method != "GET" && request.method != "PUT")
       set(CURLOPT_CUSTOMREQUEST, request.method.c_str());
     set(CURLOPT_BUFFERSIZE, 512L << 10);
     set(CURLOPT_WRITEFUNCTION, on_receive);

@@ -1,0 +1,109 @@
+#include "migrate/detail/local_mounts.h"
+
+#include <charconv>
+#include <filesystem>
+#include <fstream>
+#include <sstream>
+
+#include <fmt/format.h>
+
+#include "migrate/detail/local_calls.h"
+
+namespace claudefs::migrate {
+namespace {
+
+std::string with_final_slash(std::string path) { return path.ends_with('/') ? path : path + "/"; }
+
+// The kernel writes a space as \040.
+std::string unescaped_mount_path(std::string_view text) {
+  std::string path;
+  for (std::size_t at = 0; at < text.size(); ++at) {
+    unsigned char byte = 0;
+    const char* const digits = text.data() + at + 1;
+    const bool is_escape = text[at] == '\\' && at + 3 < text.size() &&
+                           std::from_chars(digits, digits + 3, byte, 8).ptr == digits + 3;
+    path += is_escape ? static_cast<char>(byte) : text[at];
+    if (is_escape) at += 3;
+  }
+  return with_final_slash(std::move(path));
+}
+
+// What `directory` itself shows, and then the mounts inside it that the transfer reaches.
+std::vector<MountedTree> trees_of(const std::vector<MountedTree>& table, const std::string& directory,
+                                  const std::string& top, const Filter& filter) {
+  const auto is_excluded = [&](const std::string& point) {
+    const std::string path = (top.empty() ? "" : top + "/") + point.substr(directory.size());
+    for (std::size_t slash = path.find('/'); slash != path.npos; slash = path.find('/', slash + 1))
+      if (filter.excludes(path.substr(0, slash), true)) return true;
+    return false;
+  };
+  std::vector<MountedTree> trees(1);
+  std::size_t longest = 0;
+  for (const MountedTree& mount : table) {
+    if (directory.starts_with(mount.point) && mount.point.size() >= longest) {
+      longest = mount.point.size();
+      trees.front() = {mount.device, mount.root + directory.substr(longest), directory};
+    } else if (mount.point.starts_with(directory) && !is_excluded(mount.point)) {
+      trees.push_back(mount);
+    }
+  }
+  return trees;
+}
+
+}  // namespace
+
+std::vector<MountedTree> parse_mount_table(std::string_view mountinfo) {
+  std::vector<MountedTree> table;
+  std::istringstream lines{std::string(mountinfo)};
+  for (std::string line; std::getline(lines, line);) {
+    std::string id, parent, device, root, point;
+    if (std::istringstream(line) >> id >> parent >> device >> root >> point)
+      table.push_back({device, unescaped_mount_path(root), unescaped_mount_path(point)});
+  }
+  return table;
+}
+
+// The walk itself recognises the root of either side, so only the mounts inside them count.
+Result<void> check_mounts(const std::vector<MountedTree>& table, const std::string& source,
+                          const std::string& destination, const std::string& top, const Filter& filter) {
+  for (const auto& [own, other] : {std::pair(source, destination), std::pair(destination, source)}) {
+    const std::vector<MountedTree> inner = trees_of(table, own, top, filter),
+                                   outer = trees_of(table, other, top, filter);
+    for (const MountedTree& mount : std::span(inner).subspan(1)) {
+      // It belongs to the other side, which lies in this one.
+      if (other.starts_with(own) && (mount.point.starts_with(other) || other.starts_with(mount.point)))
+        continue;
+      for (const MountedTree& tree : outer) {
+        if (mount.point == tree.point || mount.device != tree.device || !mount.root.starts_with(tree.root))
+          continue;
+        const std::string shown = tree.point + mount.root.substr(tree.root.size());
+        if (own.starts_with(other) && shown.starts_with(own)) continue;  // the same, the other way round
+        return fail(
+            Errc::invalid_argument,
+            fmt::format("the mount {} shows {}, so --delete could remove files of the source; unmount it, "
+                        "or use --exclude",
+                        mount.point, shown));
+      }
+    }
+  }
+  return {};
+}
+
+Task<Result<void>> check_local_mounts(runtime::Env& env, std::string source, std::string destination,
+                                      const Filter* filter) {
+  return blocking(env, [source, destination, filter]() -> Result<void> {
+    namespace fs = std::filesystem;
+    std::string top = fs::path(source).filename();
+    if (top == "." || top == "..") top.clear();
+    std::error_code no_source, no_destination;
+    const fs::path from = fs::canonical(source, no_source),
+                   to = fs::canonical(fs::path(destination) / top, no_destination);
+    if (no_source || no_destination) return {};  // then nothing is deleted
+    std::ostringstream table;
+    table << std::ifstream("/proc/self/mountinfo").rdbuf();
+    return check_mounts(parse_mount_table(table.view()), with_final_slash(from), with_final_slash(to), top,
+                        *filter);
+  });
+}
+
+}  // namespace claudefs::migrate

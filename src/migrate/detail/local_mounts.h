@@ -1,0 +1,25 @@
+// A bind mount inside one local tree can show a part of the other, which no walk would notice in time.
+#pragma once
+
+#include "migrate/endpoint.h"
+#include "migrate/filter.h"
+
+namespace claudefs::migrate {
+
+// Paths end with a slash.
+struct MountedTree {
+  std::string device;
+  std::string root;  // within its file system
+  std::string point;
+};
+std::vector<MountedTree> parse_mount_table(std::string_view mountinfo);  // skips malformed lines
+
+// Fails if a mount inside one of the two directories shows a part of the other. Their paths are canonical,
+// and end with a slash. `top` is their path from the root of the transfer.
+Result<void> check_mounts(const std::vector<MountedTree>& table, const std::string& source,
+                          const std::string& destination, const std::string& top, const Filter& filter);
+// The same for this machine, and for paths as they were typed.
+Task<Result<void>> check_local_mounts(runtime::Env& env, std::string source, std::string destination,
+                                      const Filter* filter);
+
+}  // namespace claudefs::migrate
