@@ -473,6 +473,7 @@
 {"site_mixes_versions", "site: a transfer goes on in a newer version"},
 {"site_overwrites_unobserved", "site: a write since the agent looked is overwritten"},
 {"site_point_ignores_failure", "site: a recovery point is published although a part of it failed"},
+{"site_point_never_gives_way", "site: recovery points keep deleted content while writes fail"},
 {"site_point_of_partial_copy", "site: a recovery point is made of a volume that is still being copied"},
 {"site_point_reads_one_snapshot", "site: a recovery point lacks what changed before another snapshot"},
 {"site_replaces_in_two_steps", "site: a name is missing while its file is replaced"},

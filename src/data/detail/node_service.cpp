@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <numeric>
 
+#include "data/brief_pins.h"
 #include "data/capacity.h"
 #include "data/detail/background/queues.h"
 #include "data/detail/background/segment_reads.h"
@@ -206,10 +207,12 @@ Task<Result<Buffer>> find_safe_point(CorePtr core, meta::ShardService*, ShardId,
 }
 // Writers send this for all their chunks. If none is known, there is nothing to pin, so nothing is proposed.
 // A stale answer costs only a duplicate, so no read barrier wakes a quiescent group for it.
-Task<Result<Buffer>> pin_chunks(meta::ShardService* service, ShardId shard, cluster::RequestId id,
+Task<Result<Buffer>> pin_chunks(meta::ShardService* service, u16 kind, ShardId shard, cluster::RequestId id,
                                 Buffer body) {
   PinChunks op = co_await wire::decode<PinChunks>(body);
   meta::ShardMachine& machine = *service->machine(shard);
+  if (kind == PinChunksBriefly::kKind && meta::level_of(machine.reader()) < kBriefPinLevel)
+    kind = PinChunks::kKind;
   const FindChunks find{std::move(op.hashes)};
   Result<ChunkPlaces> found;
   const auto look = [&] { found = read_find_chunks(machine.reader(), find); };
@@ -222,7 +225,7 @@ Task<Result<Buffer>> pin_chunks(meta::ShardService* service, ShardId shard, clus
   }
   ChunkPlaces known = co_await std::move(found);
   if (std::ranges::any_of(known.places, &ChunkPlace::found))
-    co_return co_await service->propose(shard, PinChunks::kKind, id, std::move(body)).result();
+    co_return co_await service->propose(shard, kind, id, std::move(body)).result();
   known.valid_until = Hlc{~u64{0}};  // no pin that could run out
   co_return wire::encode(known);
 }
@@ -288,10 +291,11 @@ void add_leader_work(const NodeService::Parts& parts, const CorePtr& core) {
   add_procedure(parts.service, core, ReportReads::kKind, count_reads);
   add_procedure(parts.service, core, GetReadTrace::kKind, get_read_trace);
   add_procedure(parts.service, core, GetReencryption::kKind, report_reencryption);
-  parts.service.add_procedure(PinChunks::kKind,
-                              [service = &parts.service](ShardId shard, cluster::RequestId id, Buffer body) {
-                                return pin_chunks(service, shard, id, std::move(body));
-                              });
+  for (const u16 kind : {PinChunks::kKind, PinChunksBriefly::kKind})
+    parts.service.add_procedure(
+        kind, [service = &parts.service, kind](ShardId shard, cluster::RequestId id, Buffer body) {
+          return pin_chunks(service, kind, shard, id, std::move(body));
+        });
   parts.service.add_procedure(KeepSegments::kKind,
                               [service = &parts.service](ShardId shard, cluster::RequestId id, Buffer body) {
                                 return keep_segments(service, shard, id, std::move(body));

@@ -1,6 +1,7 @@
 // The operations of the chunk index and the segment table, one file per verb; register.cpp registers them.
 #pragma once
 
+#include "data/brief_pins.h"
 #include "data/detail/index/records.h"
 #include "data/operations.h"
 #include "meta/shard_machine.h"
@@ -10,6 +11,7 @@ namespace claudefs::data {
 Result<meta::Nothing> apply_chunk_deltas(meta::ApplyContext& context, const meta::ChunkDeltas& op);
 Result<ChunkPlaces> read_find_chunks(const meta::ReadContext& context, const FindChunks& op);
 Result<ChunkPlaces> apply_pin_chunks(meta::ApplyContext& context, const PinChunks& op);
+Result<ChunkPlaces> apply_pin_chunks_briefly(meta::ApplyContext& context, const PinChunksBriefly& op);
 Result<ReclaimChunksReply> apply_reclaim_chunks(meta::ApplyContext& context, const ReclaimChunks& op);
 Result<SegmentsReply> apply_grant_segments(meta::ApplyContext& context, const GrantSegments& op);
 Result<meta::Nothing> apply_seal_segments(meta::ApplyContext& context, const SealSegments& op);

@@ -6,11 +6,12 @@
 
 namespace claudefs::data {
 
-Result<ChunkPlaces> apply_pin_chunks(meta::ApplyContext& context, const PinChunks& op) {
+static ChunkPlaces pin_for(meta::ApplyContext& context, const std::vector<codec::ChunkHash>& hashes,
+                           runtime::Duration use, runtime::Duration time) {
   ChunkPlaces reply;
-  reply.valid_until = later(context.hlc(), kPinUse);
-  const Hlc until = later(context.hlc(), kPinTime);
-  for (const codec::ChunkHash& hash : op.hashes) {
+  reply.valid_until = later(context.hlc(), use);
+  const Hlc until = later(context.hlc(), time);
+  for (const codec::ChunkHash& hash : hashes) {
     std::optional<ChunkRecord> record = context.load<ChunkRecord>(chunk_key(hash));
     if (!record) {
       reply.places.emplace_back();
@@ -22,6 +23,14 @@ Result<ChunkPlaces> apply_pin_chunks(meta::ApplyContext& context, const PinChunk
     reply.places.push_back({!is_lost, record->location, record->chunk_length, record->base});
   }
   return reply;
+}
+
+Result<ChunkPlaces> apply_pin_chunks(meta::ApplyContext& context, const PinChunks& op) {
+  return pin_for(context, op.hashes, kPinUse, kPinTime);
+}
+
+Result<ChunkPlaces> apply_pin_chunks_briefly(meta::ApplyContext& context, const PinChunksBriefly& op) {
+  return pin_for(context, op.hashes, kBriefPinUse, kBriefPinTime);
 }
 
 }  // namespace claudefs::data

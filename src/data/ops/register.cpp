@@ -15,6 +15,7 @@ void register_data(meta::OperationTable& table) {
   table.command<meta::ChunkDeltas>(apply_chunk_deltas);
   table.query<FindChunks>(read_find_chunks);
   table.command<PinChunks>(apply_pin_chunks);
+  table.command<PinChunksBriefly>(apply_pin_chunks_briefly);
   table.command<ReclaimChunks>(apply_reclaim_chunks);
   table.command<GrantSegments>(apply_grant_segments);
   table.command<SealSegments>(apply_seal_segments);

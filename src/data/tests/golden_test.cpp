@@ -2,6 +2,7 @@
 // messages of today.
 #include "wire/tests/golden.h"
 #include "data/audit.h"
+#include "data/brief_pins.h"
 #include "data/detail/index/hooks.h"
 #include "data/detail/index/lost_chunks.h"
 #include "data/detail/index/records.h"
@@ -52,6 +53,7 @@ TEST(Golden, OperationsAndMessagesOfTheDataPlane) {
 #define OPERATION(T) lines.check_with_reply<T>(#T)
   OPERATION(FindChunks);
   OPERATION(PinChunks);
+  OPERATION(PinChunksBriefly);
   OPERATION(UpdateHooks);
   OPERATION(FindHome);
   OPERATION(NoteLostHome);

@@ -1,14 +1,18 @@
 #include "meta/deleted_content.h"
 
+#include <algorithm>
+
 #include "meta/commands.h"
 #include "meta/detail/keys.h"
 #include "meta/history/rows.h"
+#include "meta/replica.h"
 #include "meta/service/namespace_service.h"
 
 namespace claudefs::meta {
 namespace {
 
 constexpr std::size_t kDiscardedRowsCounted = 1024;
+constexpr u64 kAssumedPointBytes = 16_MiB;  // more than one write needs
 
 // The extents of purged and truncated files.
 u64 discarded_bytes(const ReadContext& state) {
@@ -26,6 +30,16 @@ u64 discarded_bytes(const ReadContext& state) {
   return bytes;
 }
 
+// Recovery points and their sources give way on a full cluster. Only shard 0 has catalogs.
+bool may_have_recovery_points(const ReadContext& state) {
+  return std::ranges::any_of(
+      history::read_rows(state, history::row_key(history::Section::catalog), history::kAllRows),
+      [&](const history::KeyValue& row) {
+        return history::decode_row<history::Catalog>(row.value).count != 0 &&
+               queue_end(state, history::volume_in(row.key));
+      });
+}
+
 runtime::Task<Result<Buffer>> count_deleted_bytes(NamespaceService& leader, Asked<CountDeletedBytes> asked) {
   co_await leader.service().barrier(asked.shard);
   const ReadContext& state = leader.state(asked.shard);
@@ -34,6 +48,7 @@ runtime::Task<Result<Buffer>> count_deleted_bytes(NamespaceService& leader, Aske
       history::first_row(state, history::row_key(history::Section::dropped)))
     co_return wire::encode(CountDeletedBytes::Reply{asked.op.enough});
   CountDeletedBytes::Reply reply{discarded_bytes(state)};
+  if (asked.shard == ShardId{0} && may_have_recovery_points(state)) reply.bytes += kAssumedPointBytes;
   leader.scan_unheld_orphans(asked.shard, [&](const Inode& orphan) {
     reply.bytes += orphan.allocated_bytes;
     return reply.bytes < asked.op.enough;

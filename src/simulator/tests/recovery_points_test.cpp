@@ -3,6 +3,7 @@
 
 #include "base/log.h"
 #include "client/snapshots.h"
+#include "data/capacity.h"
 #include "meta/quota.h"
 #include "meta/snapshot_space.h"
 #include "meta/tenants.h"
@@ -519,6 +520,77 @@ TEST_F(RecoveryPointsOfFullSites, release_their_source_while_the_other_site_is_a
   EXPECT_TRUE(list(a).empty());
   ASSERT_TRUE(b.run(b.admin->set_paused(status(b).link, false)));
   expect_equal_point();
+}
+
+// Both sites have a point of the first checkpoint, and a snapshot from which the other makes its own.
+struct RecoveryPointsOfCheckpoints : RecoveryPointsOfFullSites {
+  Result<void> save(Site& site, const std::string& name) {
+    for (u64 at = 0; at < checkpoint_bytes; at += 1_MiB)
+      TRY(site.run(write_file(&site.files(), name, at, noise(name + std::to_string(at), 1_MiB))));
+    return site.run(site.files().sync_all());
+  }
+  void SetUp() override {
+    sites.world().run_for(5s);
+    ASSERT_TRUE(a.run(a.admin->router.refresh()));
+    checkpoint_bytes = data::capacity_of(a.admin->router.map()).free_bytes * 6 / 10 / 1_MiB * 1_MiB;
+    const Result<void> saved = save(a, "first");
+    ASSERT_TRUE(saved && checkpoint_bytes > 8_MiB)
+        << checkpoint_bytes << (saved ? "" : saved.error().to_string());
+    pair();
+    set_interval(b, 0);
+    ASSERT_TRUE(sites.await_sync());
+    sites.world().run_for(11min);  // so small a site repeats parts of its first copy, which pins them
+    for (Site* site : {&a, &b}) set_interval(*site, 5);
+    await_point();
+    ASSERT_TRUE(sites.await_recovery_point(b, a));
+    for (Site* site : {&a, &b}) set_interval(*site, 3600);
+  }
+  Result<void> replace_checkpoint() {
+    TRY(a.run(a.files().unlink(meta::kRootInode, "first", {})));
+    return save(a, "second");
+  }
+  u64 checkpoint_bytes = 0;
+};
+
+TEST_F(RecoveryPointsOfCheckpoints, give_way_at_both_sites_before_a_write_fails) {
+  const std::string point = status(a).recovery.snapshot;
+  const Result<void> saved = replace_checkpoint();
+  ASSERT_TRUE(saved) << saved.error().to_string();
+  EXPECT_TRUE(status(a).recovery.state == "old" && status(a).recovery.problem.contains(point));
+  const Result<FileTree> converged = sites.converge();
+  ASSERT_TRUE(converged) << converged.error().to_string();
+  set_interval(b, 5);
+  expect_equal_point();
+}
+
+TEST_F(RecoveryPointsOfCheckpoints, give_way_while_the_other_site_is_away) {
+  sites.world().block(a.hosts()[0], b.hosts()[0]);
+  EXPECT_TRUE(replace_checkpoint());
+  sites.world().heal();
+}
+
+TEST_F(RecoveryPointsOfCheckpoints, give_way_although_a_cut_link_has_interrupted_a_round) {
+  for (Site* site : {&a, &b})
+    ASSERT_TRUE(site->run(
+        site->admin->change(status(*site).link, [](site::Pair& pair) { pair.bandwidth = 32_KiB; })));
+  sites.world().run_for(5s);
+  write(b, "slow", noise("slow", 2_MiB));
+  set_interval(a, 5);
+  sites.world().run_for(20s);
+  ASSERT_EQ(inode(a, "slow"), InodeId{});
+  sites.world().block(a.hosts()[0], b.hosts()[0]);
+  EXPECT_TRUE(replace_checkpoint());
+  sites.world().heal();
+}
+
+TEST_F(RecoveryPointsOfCheckpoints, stay_for_a_restore_after_the_loss_of_the_other_site) {
+  const std::string point = status(a).recovery.snapshot;
+  sites.world().block(a.hosts()[0], b.hosts()[0]);
+  sites.world().run_for(1min);
+  ASSERT_TRUE(a.run(a.admin->set_paused(status(a).link, true)));
+  EXPECT_FALSE(replace_checkpoint());
+  EXPECT_EQ(tree(a, ".snapshots/" + point)["first"].content.size(), checkpoint_bytes);
+  sites.world().heal();
 }
 
 TEST_F(RecoveryPoints, map_owners_and_are_not_kept_of_a_read_only_replica) {

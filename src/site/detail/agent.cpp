@@ -106,6 +106,9 @@ Task<void> Agent::run() {
   for (const auto& [link, pair] : pairs_) peers_.try_emplace(link, replica_, link, pair);
   for (u64 round = 1;; ++round) {
     runtime::report_outcome("site_conflict_count", co_await replica_.count_conflicts().result());
+    runtime::report_outcome(
+        "site_space_watch",
+        co_await replica_.space_watch.observe(&replica_.env, &replica_.router, replica_.node.map()).result());
     co_await replica_.env.executor().sleep(2s);
     if (round % 5 != 0) continue;
     co_await replica_.follow_policy();

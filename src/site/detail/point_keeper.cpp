@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "meta/hlc.h"
+#include "runtime/periodic.h"
 
 namespace claudefs::site {
 namespace {
@@ -44,23 +45,67 @@ Task<void> PointKeeper::find_newest() {
       co_await list_recovery_points(&replica_.router, replica_.volume.id, state_.link);
   if (points.empty() || !points_.newest || points_.newest->ref != points.back().ref) points_.confirmed = {};
   points_.newest = points.empty() ? std::nullopt : std::optional(points.back());
+  if (points_.newest) given_way_.clear();
   has_looked_ = true;
   co_return Result<void>();
 }
 
 // Held, retained, cloned and relayed ones stay until that ends.
+Task<bool> PointKeeper::remove_point(meta::Snapshot point) {
+  const auto relays = [&](const auto& pair) {
+    return std::ranges::count(pair.second->cursors.relayed, point.ref.id) != 0;
+  };
+  if (!check_deletable(point) || std::ranges::any_of(replica_.pairs, relays)) co_return false;
+  const meta::DeleteSnapshots remove{replica_.volume.id, {point.ref.id}};
+  co_return (co_await replica_.router.call(ShardId{0}, remove).result()).has_value();
+}
+
 Task<void> PointKeeper::remove_old_points() {
   std::vector<meta::Snapshot> points =
       co_await list_recovery_points(&replica_.router, replica_.volume.id, state_.link);
   if (!points.empty()) points.pop_back();
-  for (const meta::Snapshot& point : points) {
-    const meta::DeleteSnapshots remove{replica_.volume.id, {point.ref.id}};
-    const auto relays = [&](const auto& pair) {
-      return std::ranges::count(pair.second->cursors.relayed, point.ref.id) != 0;
-    };
-    if (check_deletable(point) && !state_.pair.paused && std::ranges::none_of(replica_.pairs, relays))
-      (void)co_await replica_.router.call(ShardId{0}, remove).result();
+  for (const meta::Snapshot& point : points)
+    if (!state_.pair.paused) co_await remove_point(point);
+  co_return Result<void>();
+}
+
+// False if no file that the newest point can have has changed or gone from the live volume.
+Task<bool> PointKeeper::may_keep_deleted_content() {
+  if (!basis_) co_return true;
+  basis_->sent.resize(replica_.shard_count);
+  for (u16 shard = 0; shard < replica_.shard_count; ++shard) {
+    const meta::ReadQueue read{replica_.volume.id, basis_->sent[shard], kMaxBatch};
+    const meta::ReadQueue::Reply page = co_await replica_.router.call(ShardId{shard}, read);
+    if (page.through < page.end) co_return true;
+    std::set<meta::LocalId> changed;
+    for (const meta::QueueEntry& entry : page.entries)
+      if (entry.local.born <= basis_->whole_at) changed.insert(entry.local);
+    for (const auto& [local, state] : co_await replica_.query<meta::ReadInodeStates>(std::move(changed)))
+      if (state.inode.nlink == 0 || state.inode.type == FileType::regular) co_return true;
   }
+  co_return false;
+}
+
+// The image has the newest point's content too, so both go.
+Task<void> PointKeeper::give_way() {
+  // An administrator has kept the last point, or is about to restore it after the loss of the other site.
+  if (state_.pair.recovery_seconds == 0 || (state_.pair.paused && !state_.remote.is_open()))
+    co_return Result<void>();
+  std::vector<meta::Snapshot> points =
+      co_await list_recovery_points(&replica_.router, replica_.volume.id, state_.link);
+  if (!points.empty() && !co_await may_keep_deleted_content()) points.pop_back();
+  bool is_removed = false;
+  for (const meta::Snapshot& point : points) is_removed = co_await remove_point(point);
+  co_await find_newest();
+  if (points_.newest) co_return Result<void>();
+  if (is_removed) {
+    given_way_ = points.back().name;
+    log::warn("site", "the cluster is full, so a recovery point was deleted",
+              {log::kv("volume", replica_.volume.name), log::kv("snapshot", given_way_)});
+  }
+  co_await load_image();
+  if (image_ != VolumeId{})
+    co_await replica_.command(ShardId{0}, meta::SetImage(image_, state_.link, "", true));
   co_return Result<void>();
 }
 
@@ -111,7 +156,7 @@ Task<void> PointKeeper::begin(OfferPoint::Reply offer, meta::Time asked) {
   co_await save();
   // What replication brings meanwhile need not be fetched.
   const runtime::Instant taken = replica_.env.now();
-  while (receiver_.applied_through < taken &&
+  while (receiver_.applied_through < taken && !must_check_space() &&
          replica_.env.now() - taken < std::min(interval(), kMaxReplicationWait))
     co_await replica_.env.executor().sleep(200ms);
   co_return Result<void>();
@@ -121,7 +166,8 @@ Task<void> PointKeeper::copy_shards(ImageWriter* writer, std::size_t* next) {
   while (*next < progress_.shards.size()) {
     const ShardId shard{static_cast<u16>((*next)++)};
     for (meta::RowCursor& cursor = progress_.shards[shard.value]; !cursor.end;) {
-      if (state_.pair.paused || state_.pair.recovery_seconds == 0) co_return fail(Errc::cancelled);
+      if (state_.pair.paused || state_.pair.recovery_seconds == 0 || must_check_space())
+        co_return fail(Errc::cancelled);
       cursor = co_await writer->copy_page(shard, cursor);
       if (replica_.env.now() - saved_ > kProgressSaveInterval) co_await save();
     }
@@ -181,6 +227,7 @@ Task<void> PointKeeper::round() {
   const meta::SnapshotId none;
   if (progress_.base != none && progress_.target == none) co_await publish();
   const Hlc sent = replica_.now();
+  const std::vector<u64> replicated = state_.cursors.sent.shards;
   Result<OfferPoint::Reply> reply =
       co_await state_.remote.call(OfferPoint(progress_.base, progress_.target, progress_.queues)).result();
   if (!reply && reply.error().code == Errc::busy) points_.is_peer_replica = false;
@@ -189,12 +236,20 @@ Task<void> PointKeeper::round() {
   points_.is_peer_replica = offer.is_replica;
   if (offer.is_replica) co_return Result<void>();
   if (offer.target == none) {
-    if (points_.newest && points_.newest->token == progress_.token) points_.confirmed = asked;
+    if (points_.newest && points_.newest->token == progress_.token) {
+      points_.confirmed = asked;
+      basis_ = {replicated, meta::time_of(replica_.now())};
+    }
     co_return co_await remove_old_points().result();
   }
-  if (offer.target != progress_.target) co_await begin(offer, asked);
+  const bool is_new = offer.target != progress_.target;
+  if (is_new) co_await begin(offer, asked);
   co_await copy_rows();
   co_await publish();
+  replica_.space_watch.forget_refusals();
+  demands_seen_ = replica_.space_watch.demands();
+  if (is_new) basis_ = {replicated, {}};
+  if (basis_) basis_->whole_at = meta::time_of(replica_.now());
   (void)co_await release_sources().result();  // or else the next offer does
   co_return Result<void>();
 }
@@ -202,6 +257,11 @@ Task<void> PointKeeper::round() {
 runtime::Task<void> PointKeeper::run() {
   for (std::optional<runtime::Instant> last;; co_await replica_.env.executor().sleep(1s)) {
     if (!has_looked_) (void)co_await find_newest();
+    if (must_check_space() && replica_.level >= meta::kRecoveryPointLevel) {
+      demands_seen_ = replica_.space_watch.demands();
+      runtime::report_outcome("site_point_space", co_await give_way());
+    }
+    if (!given_way_.empty() && replica_.space_watch.is_full()) continue;
     const bool is_off = state_.pair.recovery_seconds == 0;
     const runtime::Duration pause = is_off            ? kPointRetry
                                     : points_.failure ? std::min(kPointRetry, interval())
@@ -248,6 +308,9 @@ RecoveryStatus PointKeeper::status() const {
     out.problem = "the other site runs an earlier release, or has not finished its upgrade";
   } else if (points_.is_peer_replica) {
     out.state = "not_needed";
+  } else if (!given_way_.empty()) {
+    out.state = "old";
+    out.problem = fmt::format("{} was deleted to make space on the full cluster", given_way_);
   } else {
     out.state = !is_new_enough ? "old" : points_.newest ? "current" : "pending";
     if (points_.failure)

@@ -25,6 +25,10 @@ class PointKeeper {
   Task<void> copy_shards(ImageWriter* writer, std::size_t* next);
   Task<void> publish();
   Task<void> remove_old_points();
+  Task<bool> remove_point(meta::Snapshot point);
+  bool must_check_space() const { return replica_.space_watch.demands() != demands_seen_; }
+  Task<bool> may_keep_deleted_content();
+  Task<void> give_way();
 
   Replica& replica_;
   PairState& state_;
@@ -34,6 +38,15 @@ class PointKeeper {
   runtime::Instant saved_{};
   VolumeId image_{};
   ImageProgress progress_;
+  // The other site had this site's changes up to `sent` before the newest point was made, which was before
+  // `whole_at`.
+  struct Basis {
+    std::vector<u64> sent;
+    meta::Time whole_at;
+  };
+  std::optional<Basis> basis_;  // unknown after a restart
+  u64 demands_seen_ = 0;
+  std::string given_way_;  // the name of the point that was deleted for space, until there is another
   bool has_looked_ = false, is_retired_ = false;
 };
 

@@ -6,12 +6,6 @@
 #include "meta/hlc.h"
 
 namespace claudefs::site {
-namespace {
-
-// Older snapshots give way when the cluster is full.
-constexpr i64 kProtectedSourceSeconds = 600;
-
-}  // namespace
 
 std::string point_source_prefix(u64 link) {
   return fmt::format("{}{:016x}-", meta::kPointSourcePrefix, link);
@@ -145,21 +139,33 @@ Task<ListPointWindows::Reply> PointSource::list_windows(ListPointWindows request
   co_return co_await replica_.router.call(request.inode.shard(), query).result();
 }
 
-// While the other site is away, the snapshots keep all that is deleted here.
+Task<bool> PointSource::may_keep_deleted_content() {
+  if (snapshots_->empty()) co_return false;
+  // Recovery points cannot be measured.
+  if (!state_.cursors.relayed.empty())
+    co_return snapshots_->size() > 1 || queues_ != co_await digest_queues();
+  for (u16 shard = 0; shard < replica_.shard_count; ++shard) {
+    const meta::MeasureSnapshots::Reply page =
+        co_await replica_.router.call(ShardId{shard}, meta::MeasureSnapshots(replica_.volume.id));
+    if (!page.next.empty()) co_return true;
+    for (const auto& [range, bytes] : page.bytes) {
+      const auto first = snapshots_->upper_bound(range.after);
+      if (bytes != 0 && first != snapshots_->end() && first->first <= range.last) co_return true;
+    }
+  }
+  co_return false;
+}
+
+// The snapshots keep all that is deleted here until the other site has its next point.
 Task<void> PointSource::maintain() {
-  if (replica_.env.now() < next_space_check_ || replica_.level < meta::kRecoveryPointLevel)
-    co_return Result<void>();
-  next_space_check_ = replica_.env.now() + 1min;
+  const u64 demands = replica_.space_watch.demands();
+  if (demands == demands_seen_ || replica_.level < meta::kRecoveryPointLevel) co_return Result<void>();
   const auto alone = mutex_.try_lock();
   if (!alone) co_return Result<void>();
   if (!snapshots_) co_await load();
-  if (snapshots_->empty() ||
-      meta::time_of(replica_.now()).seconds - snapshots_->begin()->second.seconds < kProtectedSourceSeconds ||
-      (snapshots_->size() == 1 && queues_ == co_await digest_queues()))
-    co_return Result<void>();
-  if (const auto space = co_await replica_.reserve(kWindowBytes).result();
-      space || space.error().code != Errc::no_space)
-    co_return Result<void>();
+  const bool helps = co_await may_keep_deleted_content();
+  demands_seen_ = demands;
+  if (!helps) co_return Result<void>();
   log::warn("site", "the cluster is full, so the other site's next recovery point starts over",
             {log::kv("volume", replica_.volume.name), log::kv("site", state_.pair.peer_name)});
   co_return co_await keep_only(meta::SnapshotId(), meta::SnapshotId()).result();

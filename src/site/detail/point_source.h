@@ -21,6 +21,7 @@ class PointSource {
   Task<void> check_kept(meta::SnapshotId target, meta::SnapshotId base);
   Task<void> keep_only(meta::SnapshotId base, meta::SnapshotId target);
   Task<u64> digest_queues();
+  Task<bool> may_keep_deleted_content();
   Task<OfferPoint::Reply> relay(OfferPoint::Reply reply);
   void note_relayed();
 
@@ -29,7 +30,7 @@ class PointSource {
   runtime::Mutex mutex_{replica_.env.executor()};
   std::optional<std::map<meta::SnapshotId, meta::Time>> snapshots_;  // with their creation
   u64 queues_ = 0;                                                   // before the newest was taken
-  runtime::Instant next_space_check_{};
+  u64 demands_seen_ = 0;
 };
 
 std::string point_source_prefix(u64 link);

@@ -6,6 +6,7 @@
 #include "runtime/scope.h"
 #include "site/catalog.h"
 #include "site/detail/record.h"
+#include "site/detail/space_watch.h"
 #include "site/messages.h"
 #include "site/service.h"
 
@@ -87,6 +88,7 @@ class Replica {
   runtime::Mutex mutex;  // for reading and changing records; never held while the other site is asked
   std::optional<Error> failure;
   u64 conflicts = 0;
+  SpaceWatch space_watch;
   u32 level = 0;                          // of the cluster, at least
   std::map<u64, const PairState*> pairs;  // by link
 

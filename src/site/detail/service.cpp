@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/log.h"
+#include "data/capacity.h"
 #include "runtime/rounds.h"
 #include "site/detail/agent.h"
 #include "site/detail/host.h"
@@ -240,7 +241,16 @@ class ServiceImpl final : public Service {
         alerts.push_back({"site_lag", subject + " is over 15 minutes behind; see `claudefs site status`"});
       if (pair.problem.empty() && pair.recovery.state == "old")
         alerts.push_back(
-            {"site_recovery_point", subject + " has no recent recovery point; see `claudefs site status`"});
+            {"site_recovery_point",
+             fmt::format("{} has no recent recovery point{}{}; see `claudefs site status`", subject,
+                         pair.recovery.problem.empty() ? "" : ": ", pair.recovery.problem)});
+      if (!pair.recovery.snapshot.empty() && data::is_cluster_full(parts_.map()))
+        alerts.push_back(
+            {"site_point_space",
+             fmt::format("the cluster is full, and the recovery point {}@{} may keep deleted data; if it "
+                         "does not give way, free its space with `claudefs snapshot delete`",
+                         pair.volume, pair.recovery.snapshot),
+             false});
       if (pair.conflicts != 0)
         alerts.push_back(
             {"site_conflicts",

@@ -1,6 +1,7 @@
 #include "site/detail/transfers.h"
 
 #include "codec/naming_key.h"
+#include "data/brief_pins.h"
 #include "data/operations.h"
 #include "meta/hlc.h"
 
@@ -10,6 +11,7 @@ namespace {
 constexpr u64 kBytesInFlight = 64 << 20, kLeastWeight = 128 << 10;
 constexpr std::size_t kLanes = 8, kLargeAtOnce = 2, kMaxLargeTransfers = 64, kMaxRememberedWindows = 1 << 20;
 constexpr std::size_t kMaxRunning = 2 * kMaxBatch, kMaxKept = 4 * kMaxBatch;
+constexpr runtime::Duration kRenewBriefPinsAfter = 3s;
 
 bool is_large_transfer(u64 size) { return size > kLanes * kWindowBytes; }
 
@@ -204,6 +206,8 @@ Task<void> Transfers::fetch_window(Transfer* transfer, u64 offset) {
   co_return co_await transfer->draft.add(&replica_, std::move(delta)).result();
 }
 
+// An image refers to all that the live volume has. With ordinary pins, no new file's space could be freed for
+// ten minutes.
 Task<meta::ContentDelta> Transfers::fetch_delta(FileVersion file, u64 size, u64 offset, InodeId base,
                                                 Twin twin) {
   const u64 bytes = std::min(kWindowBytes, size - offset);
@@ -214,7 +218,8 @@ Task<meta::ContentDelta> Transfers::fetch_delta(FileVersion file, u64 size, u64 
   ListPieces::Reply listed = co_await ask(ListPieces(file, offset, replica_.naming_key));
   meta::ContentDelta delta;
   co_await add_pieces(file, std::move(listed.pieces), offset, offset + bytes,
-                      FileVersion(base, kAnyDataVersion), twin, &delta);
+                      FileVersion(base, kAnyDataVersion), twin, &delta,
+                      replica_.level >= data::kBriefPinLevel);
   adjust_budget(bytes, began);
   co_return delta;
 }
@@ -232,7 +237,7 @@ runtime::Task<void> Transfers::wait_until_applied(ObjectId id) {
 
 // Gives `delta` the pieces of [offset, end), and holes between them.
 Task<void> Transfers::add_pieces(FileVersion file, std::vector<Piece> pieces, u64 offset, u64 end,
-                                 FileVersion base, Twin twin, meta::ContentDelta* delta) {
+                                 FileVersion base, Twin twin, meta::ContentDelta* delta, bool pins_briefly) {
   const auto punch = [&](u64 from, u64 to) {
     if (from < to && base.inode != InodeId{}) delta->holes.push_back({from, to - from});
   };
@@ -245,14 +250,32 @@ Task<void> Transfers::add_pieces(FileVersion file, std::vector<Piece> pieces, u6
   punch(at, end);
   if (base.inode != InodeId{}) pieces = co_await drop_unchanged(base, offset, std::move(pieces));
   if (twin.id != kRootObject) refer_to_draft(twin.id, pieces, *delta);
-  pieces = co_await refer_to_stored(std::move(pieces), delta);
-  if (pieces.empty()) co_return Result<void>();
-  std::map<u64, Buffer> local;
-  if (twin.inode != InodeId{})
-    if (Result<Window> window =
-            co_await load_window(&replica_, FileVersion(twin.inode, kAnyDataVersion), offset).result())
-      local = co_await match_pieces(std::move(*window), &pieces);
-  co_return co_await fetch_pieces(file, std::move(pieces), std::move(local), delta).result();
+  meta::ContentDelta stored{.valid_until = delta->valid_until};
+  const runtime::Instant pinned_at = replica_.env.now();
+  std::vector<Piece> missing = co_await refer_to_stored(pieces, &stored, pins_briefly);
+  if (!missing.empty()) {
+    std::map<u64, Buffer> local;
+    if (twin.inode != InodeId{})
+      if (Result<Window> window =
+              co_await load_window(&replica_, FileVersion(twin.inode, kAnyDataVersion), offset).result())
+        local = co_await match_pieces(std::move(*window), &missing);
+    Result<void> fetched = co_await fetch_pieces(file, missing, std::move(local), delta).result();
+    if (!fetched && fetched.error().code == Errc::no_space)
+      replica_.space_watch.note_refusal(replica_.env.now());
+    co_await std::move(fetched);
+  }
+  if (pins_briefly && replica_.env.now() - pinned_at > kRenewBriefPinsAfter) {
+    std::erase_if(pieces, [&](const Piece& piece) {
+      return std::ranges::binary_search(missing, piece.offset, {}, &Piece::offset);
+    });
+    stored = {.valid_until = delta->valid_until};
+    if (!(co_await refer_to_stored(std::move(pieces), &stored, true)).empty())
+      co_return fail(Errc::conflict,
+                     "content was deleted here meanwhile, and is fetched at the next attempt");
+  }
+  std::ranges::move(stored.extents, std::back_inserter(delta->extents));
+  delta->valid_until = std::min(delta->valid_until, stored.valid_until);
+  co_return Result<void>();
 }
 
 // What cannot be read here is fetched.
@@ -306,12 +329,14 @@ void Transfers::refer_to_draft(ObjectId id, std::vector<Piece>& pieces, meta::Co
   });
 }
 
-Task<std::vector<Piece>> Transfers::refer_to_stored(std::vector<Piece> pieces, meta::ContentDelta* delta) {
+Task<std::vector<Piece>> Transfers::refer_to_stored(std::vector<Piece> pieces, meta::ContentDelta* delta,
+                                                    bool briefly) {
   std::vector<codec::ChunkHash> hashes;
   for (const Piece& piece : pieces)
     if (piece.length > meta::kInlineMax) hashes.push_back(piece.hash);
   if (hashes.empty()) co_return pieces;
-  const data::PinnedChunks pinned = co_await replica_.chunks->pin(hashes);
+  const data::PinnedChunks pinned =
+      co_await (briefly ? data::pin_briefly(*replica_.chunks, hashes) : replica_.chunks->pin(hashes));
   delta->valid_until = std::min(delta->valid_until, pinned.valid_until);
   std::map<codec::ChunkHash, std::optional<meta::ChunkRef>> stored;
   for (std::size_t i = 0; i < hashes.size(); ++i) stored[hashes[i]] = pinned.chunks.at(i);

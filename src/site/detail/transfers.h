@@ -65,12 +65,13 @@ class Transfers {
   runtime::Task<runtime::Semaphore::Permit> admit(u64 bytes);
   void adjust_budget(u64 bytes, runtime::Instant began);
   Task<void> add_pieces(FileVersion file, std::vector<Piece> pieces, u64 offset, u64 end, FileVersion base,
-                        Twin twin, meta::ContentDelta* delta);
+                        Twin twin, meta::ContentDelta* delta, bool pins_briefly = false);
   // The bytes of a local file's window at the places of those pieces that it has, by their offset.
   Task<std::map<u64, Buffer>> match_pieces(Window window, const std::vector<Piece>* pieces);
   Task<std::vector<Piece>> drop_unchanged(FileVersion base, u64 offset, std::vector<Piece> pieces);
   void refer_to_draft(ObjectId id, std::vector<Piece>& pieces, meta::ContentDelta& delta);
-  Task<std::vector<Piece>> refer_to_stored(std::vector<Piece> pieces, meta::ContentDelta* delta);
+  Task<std::vector<Piece>> refer_to_stored(std::vector<Piece> pieces, meta::ContentDelta* delta,
+                                           bool briefly);
   Task<void> fetch_pieces(FileVersion file, std::vector<Piece> pieces, std::map<u64, Buffer> local,
                           meta::ContentDelta* delta);
 
@@ -99,6 +100,9 @@ Task<typename M::Reply> Transfers::ask(M request) {
     if (!traffic_.paused) reply = co_await remote_.call(request).result();
     if (reply || (reply.error().code != Errc::unavailable && reply.error().code != Errc::connection_lost))
       co_return reply;
+    // Its content could not be stored, and a recovery point that waits for it could not give way.
+    if (replica_.space_watch.is_stalled())
+      co_return fail(Errc::no_space, "the cluster is full; delete files or add a node");
     co_await replica_.env.executor().sleep(1s);
   }
 }

@@ -5,6 +5,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "cluster/ask_shards.h"
+#include "data/brief_pins.h"
 #include "data/detail/index/hooks.h"
 #include "data/detail/index/lost_chunks.h"
 #include "data/detail/segments/direct_writer.h"
@@ -43,7 +44,16 @@ struct ChunkFinder::Search {
   std::map<Home, std::size_t> hits;           // has every home that was asked
   Hlc valid_until{~u64{0}};
   Home joined;  // another writer's, which is storing the same content
+  bool briefly = false;
 };
+
+template <class Pin>
+static Task<Result<std::map<ShardId, ChunkPlaces>>> send_pins(
+    runtime::Env& env, cluster::Router& router, std::map<ShardId, std::vector<codec::ChunkHash>> names) {
+  std::map<ShardId, Pin> pins;
+  for (auto& [shard, its] : names) pins[shard].hashes = std::move(its);
+  return cluster::ask_shards(env, router, std::move(pins));
+}
 
 bool ChunkFinder::uses_homes() const { return router_.map().min_client_level >= meta::kDataPathLevel; }
 
@@ -95,15 +105,16 @@ Task<Result<bool>> ChunkFinder::confirm_homes() {
 // There is no lookup before the pin: if no chunk is found, the pin costs no more.
 Task<Result<void>> ChunkFinder::pin_in(Home home, std::shared_ptr<Search> search) {
   if (!search->hits.try_emplace(home, 0).second) co_return Result<void>();
-  std::map<ShardId, PinChunks> pins;
+  std::map<ShardId, std::vector<codec::ChunkHash>> names;
   std::map<ShardId, std::vector<std::size_t>> members;
   for (std::size_t i = 0; i < search->hashes.size(); ++i) {
     const codec::ChunkHash name = name_in(home, search->hashes[i]);
     const ShardId shard = meta::shard_of_chunk(name, router_.shard_count());
-    pins[shard].hashes.push_back(name);
+    names[shard].push_back(name);
     members[shard].push_back(i);
   }
-  for (const auto& [shard, reply] : co_await cluster::ask_shards(env_, router_, std::move(pins))) {
+  const auto send = search->briefly ? send_pins<PinChunksBriefly> : send_pins<PinChunks>;
+  for (const auto& [shard, reply] : co_await send(env_, router_, std::move(names))) {
     const std::vector<std::size_t>& asked = members.at(shard);
     if (reply.places.size() != asked.size())
       co_return fail(Errc::corrupt, fmt::format("shard {} answered for another number of chunks", shard));
@@ -180,8 +191,9 @@ void ChunkFinder::remember_hits(const Search& search, Source source) {
 }
 
 Task<Result<ChunkFinder::Found>> ChunkFinder::find_and_pin(std::vector<codec::ChunkHash> hashes,
-                                                           Source source) {
+                                                           Source source, bool briefly) {
   const auto search = std::make_shared<Search>();
+  search->briefly = briefly;
   search->indexed.resize(hashes.size());
   search->hashes = std::move(hashes);
   Home target = home_for(source);

@@ -41,7 +41,8 @@ class ChunkFinder {
   };
   // Each name of the result has been pinned, so a lost chunk is never mistaken for a
   // new one. Errors: the router's.
-  runtime::Task<Result<Found>> find_and_pin(std::vector<codec::ChunkHash> hashes, Source source);
+  runtime::Task<Result<Found>> find_and_pin(std::vector<codec::ChunkHash> hashes, Source source,
+                                            bool briefly = false);
   // For content that no other chunk has.
   codec::ChunkHash name_unique(const codec::ChunkHash& hash, Source source);
   void note_stored(u64 bytes);

@@ -38,7 +38,10 @@ class ChunkIoImpl final : public ChunkIo {
   runtime::Task<Result<StoredChunks>> store_unique(std::vector<Buffer> plain, Source source) override {
     return store_anywhere(std::move(plain), source, false);
   }
-  runtime::Task<Result<PinnedChunks>> pin(std::vector<codec::ChunkHash> hashes) override;
+  runtime::Task<Result<PinnedChunks>> pin(std::vector<codec::ChunkHash> hashes) override {
+    return pin(std::move(hashes), false);
+  }
+  runtime::Task<Result<PinnedChunks>> pin(std::vector<codec::ChunkHash> hashes, bool briefly);
   runtime::Task<Result<Buffer>> read(meta::ChunkRef ref) override;
   runtime::Task<Result<Buffer>> read_part(meta::ChunkRef ref, u32 offset, u32 length) override;
   void expect(std::vector<meta::ChunkRef> chunks) override;

@@ -8,6 +8,7 @@
 #include "cluster/ask_shards.h"
 #include "cluster/formats.h"
 #include "codec/chunk_name.h"
+#include "data/brief_pins.h"
 #include "data/detail/chunks/chunk_io_impl.h"
 #include "data/detail/index/lost_chunks.h"
 #include "data/detail/index/promises.h"
@@ -179,15 +180,20 @@ Task<Result<void>> ChunkIoImpl::find_and_pin(BatchPtr batch, Source source) {
   co_return Result<void>();
 }
 
-Task<Result<PinnedChunks>> ChunkIoImpl::pin(std::vector<codec::ChunkHash> hashes) {
+Task<Result<PinnedChunks>> ChunkIoImpl::pin(std::vector<codec::ChunkHash> hashes, bool briefly) {
   co_await begin_call();
-  const ChunkFinder::Found found = co_await finder_.find_and_pin(std::move(hashes), Source::other);
+  const ChunkFinder::Found found = co_await finder_.find_and_pin(std::move(hashes), Source::other, briefly);
   PinnedChunks out{{}, found.valid_until};
   for (const auto& [name, place] : found.chunks) {
     std::optional<meta::ChunkRef>& ref = out.chunks.emplace_back();
     if (place.found) ref = meta::ChunkRef{name, place.location, place.chunk_length};
   }
   co_return out;
+}
+
+Task<Result<PinnedChunks>> pin_briefly(ChunkIo& io, std::vector<codec::ChunkHash> hashes) {
+  auto* const real = dynamic_cast<ChunkIoImpl*>(&io);
+  return real != nullptr ? real->pin(std::move(hashes), true) : io.pin(std::move(hashes));
 }
 
 // If the key is rotated meanwhile, the chunks are written again: see KeyEpochs::check_current().

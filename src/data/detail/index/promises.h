@@ -17,6 +17,9 @@ inline meta::Hlc earlier(meta::Hlc at, runtime::Duration by) {
 // How long promises hold. A commit carries the end of the shortest promise that it relies on.
 inline constexpr runtime::Duration kPinTime = std::chrono::minutes(10);  // a pinned chunk stays
 inline constexpr runtime::Duration kPinUse = std::chrono::minutes(5);    // commits may rely on a pin
+// The same for PinChunksBriefly. A blocked write waits for a pin of this length.
+inline constexpr runtime::Duration kBriefPinTime = std::chrono::seconds(30);
+inline constexpr runtime::Duration kBriefPinUse = std::chrono::seconds(25);
 // After the grant of their segment, commits may rely on new chunks for so long.
 inline constexpr runtime::Duration kGrantUse = std::chrono::minutes(3);
 // A granted segment that was never sealed is given up after this time.
