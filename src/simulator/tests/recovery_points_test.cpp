@@ -557,6 +557,9 @@ TEST_F(RecoveryPointsOfCheckpoints, give_way_at_both_sites_before_a_write_fails)
   const Result<void> saved = replace_checkpoint();
   ASSERT_TRUE(saved) << saved.error().to_string();
   EXPECT_TRUE(status(a).recovery.state == "old" && status(a).recovery.problem.contains(point));
+  sites.world().run_for(2min);
+  EXPECT_TRUE(status(b).recovery.problem.contains("was deleted")) << status(b).recovery.problem;
+  sites.world().run_for(15min);  // the attempts that failed there have pinned their chunks
   const Result<FileTree> converged = sites.converge();
   ASSERT_TRUE(converged) << converged.error().to_string();
   set_interval(b, 5);

@@ -261,7 +261,8 @@ runtime::Task<void> PointKeeper::run() {
       demands_seen_ = replica_.space_watch.demands();
       runtime::report_outcome("site_point_space", co_await give_way());
     }
-    if (!given_way_.empty() && replica_.space_watch.is_full()) continue;
+    // Replication gets the freed space first.
+    if (!given_way_.empty() && replica_.space_watch.keeps_refusing(replica_.env.now())) continue;
     const bool is_off = state_.pair.recovery_seconds == 0;
     const runtime::Duration pause = is_off            ? kPointRetry
                                     : points_.failure ? std::min(kPointRetry, interval())
@@ -311,6 +312,7 @@ RecoveryStatus PointKeeper::status() const {
   } else if (!given_way_.empty()) {
     out.state = "old";
     out.problem = fmt::format("{} was deleted to make space on the full cluster", given_way_);
+    if (points_.failure) out.problem += "; " + printable(points_.failure->to_string());
   } else {
     out.state = !is_new_enough ? "old" : points_.newest ? "current" : "pending";
     if (points_.failure)

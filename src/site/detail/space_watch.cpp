@@ -47,7 +47,6 @@ void SpaceWatch::forget_refusals() {
 runtime::Task<Result<void>> SpaceWatch::observe(runtime::Env* env, cluster::Router* router,
                                                 cluster::ClusterMap map) {
   const bool is_full = is_nearly_full(map) || env->now() < refused_until_;
-  is_full_ = is_full;
   if (!is_full) before_.reset();
   is_stalled_ &= is_full;
   if (!is_full || (before_ && env->now() < next_look_)) co_return Result<void>();

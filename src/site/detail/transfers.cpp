@@ -11,7 +11,7 @@ namespace {
 constexpr u64 kBytesInFlight = 64 << 20, kLeastWeight = 128 << 10;
 constexpr std::size_t kLanes = 8, kLargeAtOnce = 2, kMaxLargeTransfers = 64, kMaxRememberedWindows = 1 << 20;
 constexpr std::size_t kMaxRunning = 2 * kMaxBatch, kMaxKept = 4 * kMaxBatch;
-constexpr runtime::Duration kRenewBriefPinsAfter = 3s;
+constexpr runtime::Duration kRenewBriefPinsAfter = 3s, kWindowWaitsForSpace = 2min;
 
 bool is_large_transfer(u64 size) { return size > kLanes * kWindowBytes; }
 
@@ -172,8 +172,15 @@ Task<void> Transfers::run_lane(Transfer* transfer) {
     const u64 bytes = std::min(kWindowBytes, transfer->size - offset);
     const auto memory = co_await admit(bytes);
     const runtime::Instant began = replica_.env.now();
-    const Result<void> done = co_await fetch_window(transfer, offset).result();
+    Result<void> done = co_await fetch_window(transfer, offset).result();
     adjust_budget(bytes, began);
+    // The first failures are reported. Later attempts wait, or their garbage would take what has been freed.
+    while (!done && done.error().code == Errc::no_space &&
+           replica_.space_watch.keeps_refusing(replica_.env.now()) &&
+           replica_.env.now() - began < kWindowWaitsForSpace) {
+      co_await replica_.env.executor().sleep(5s);
+      done = co_await fetch_window(transfer, offset).result();
+    }
     transfer->done += bytes;
     if (done) continue;
     transfer->next = transfer->size;
