@@ -233,7 +233,7 @@ def faults_in_turn():
 
 
 def shared_directory(pg, mounts, seconds):
-    """Names and times stay coherent in a directory that all mounts change, also in snapshots and while nodes and links fail."""
+    """Names and times of a directory that all mounts change stay coherent, also in snapshots and under faults."""
     def list_snapshot(run):
         time.sleep(2)
         begin = run.now()

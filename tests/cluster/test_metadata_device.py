@@ -1,4 +1,4 @@
-"""Small fast devices: busy logs never fill them, and when attributes do, writers get ENOSPC and `rm` brings the space back."""
+"""Busy logs never fill small fast devices. When attributes do, writers get ENOSPC, and `rm` frees the space."""
 import errno
 import os
 import shutil
@@ -51,7 +51,8 @@ def append_records(path, count, errors):
 def busy_logs(pg):
     """Together they are larger than a device."""
     count, errors, most = DEVICE_BYTES // RECORD_BYTES // WRITERS + 1, [], 0
-    writers = [threading.Thread(target=append_records, args=(f"{pg.mount}/log{n}", count, errors), daemon=True) for n in range(WRITERS)]
+    writers = [threading.Thread(target=append_records, args=(f"{pg.mount}/log{n}", count, errors), daemon=True)
+               for n in range(WRITERS)]
     for writer in writers:
         writer.start()
     while any(writer.is_alive() for writer in writers):
@@ -64,7 +65,8 @@ def busy_logs(pg):
         for n in range(WRITERS):
             with open(f"{other}/log{n}", "rb") as log:
                 for number in range(count):
-                    check(log.read(RECORD_BYTES) == noise(f"log{n} {number}", RECORD_BYTES), f"record {number} of log{n} is wrong")
+                    check(log.read(RECORD_BYTES) == noise(f"log{n} {number}", RECORD_BYTES),
+                          f"record {number} of log{n} is wrong")
     return f"at most {mib(most)} inline"
 
 
@@ -94,7 +96,8 @@ def full_of_attributes(pg):
         must([claudefs(), *arguments, "--cluster", pg.cluster_file], 60, env=clean_environment(pg.work))
 
     def full_alerts():
-        return [text for text in pg.status()["alerts"] if "ENOSPC" in text and any(pg.fast(node) in text for node in NODES)]
+        return [text for text in pg.status()["alerts"]
+                if "ENOSPC" in text and any(pg.fast(node) in text for node in NODES)]
 
     other = pg.mount_again()
     save(f"{other}/log")
@@ -107,7 +110,8 @@ def full_of_attributes(pg):
         check(files * 480_000 < DEVICE_BYTES, "more attributes were accepted than a device holds")
     check(pg.status()["cluster"]["state"] == "degraded", "writers get ENOSPC, and status does not say degraded")
     check(any(is_refused(lambda: save(f"{other}/log")) for _ in range(5)), "another mount still writes")
-    check(any(is_refused(lambda n=n: os.mkdir(f"{other}/new{n}")) for n in range(3000)), "another mount still makes directories")
+    check(any(is_refused(lambda n=n: os.mkdir(f"{other}/new{n}")) for n in range(3000)),
+          "another mount still makes directories")
     os.truncate(f"{other}/log", 1)
     shutil.rmtree(f"{other}/tagged")
     admin("snapshot", "delete", "default@early", "--yes")
