@@ -7,6 +7,7 @@ from pathlib import Path
 
 from lib import Playground, Skip, check, wait_for
 from s3_gateways import VERSIONING, S3Site, public_policy
+from snapshot_tools import admin
 
 SCENARIO = {"area": "client", "limit": 600, "gate": ["snapshots", "copied_versions"]}
 EXPIRE_TMP = ("<LifecycleConfiguration><Rule><Status>Enabled</Status><Prefix>tmp/</Prefix>"
@@ -31,6 +32,8 @@ def snapshots(site: S3Site) -> None:
     site.request("DELETE", "daily?policy=")
     public = {each["name"]: each["public"] for each in json.loads(site.admin("s3", "bucket", "list", "--json"))}
     check((public["web"], public["daily"]) == ("yes", "possible"), f"the buckets are listed as {public}")
+    warnings = admin(site.pg, "s3", "bucket", "list").err
+    check("web is public" in warnings and "daily is public" not in warnings, f"the list warns: {warnings}")
     site.admin("snapshot", "delete", "default@daily")
 
 

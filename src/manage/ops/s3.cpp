@@ -134,6 +134,8 @@ Reply list_buckets(Context* context, Catalog* catalog, Call) {
   std::map<std::string, std::vector<Bucket>> by_volume;  // costs a session for each, and pages poll
   for (const Bucket& bucket : co_await catalog->list_buckets()) {
     items.push_back(json_of_bucket(bucket));
+    if (items.back()["public"] == "yes")
+      context->warn(fmt::format("warning: the bucket {} is public\n", bucket.name));
     if (context->console != nullptr) by_volume[bucket.place.volume].push_back(bucket);
   }
   for (auto& [volume, buckets] : by_volume) {
@@ -151,12 +153,12 @@ Reply list_buckets(Context* context, Catalog* catalog, Call) {
 
 std::string buckets_table(const Json& buckets, const Call&) {
   if (buckets.empty()) return "There is no bucket. `claudefs s3 bucket add NAME VOLUME` adds one.\n";
-  std::vector<std::vector<std::string>> rows = {{"BUCKET", "DIRECTORY", "VERSIONING", "PUBLIC"}};
+  std::vector<std::vector<std::string>> rows = {{"BUCKET", "DIRECTORY", "VERSIONING"}};
   for (const Json& each : buckets) {
     const std::string directory = each["directory"];
     rows.push_back({each["name"],
                     each["volume"].get<std::string>() + (directory.empty() ? "" : "/" + directory),
-                    each["versioning"], each["public"]});
+                    each["versioning"]});
   }
   return format_table(rows);
 }
