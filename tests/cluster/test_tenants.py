@@ -132,8 +132,8 @@ def administrators(web: Gateway) -> None:
     check((made["tenant"], made["dedupe"]) == ("a", "tenant"), f"the volume is {made}")
     web.api("POST", "/volumes/a2/clones", name="a4")
     web.api("PATCH", "/volumes/a4/quota", kind="volume", limit_bytes=50 * MIB)
-    wait_for(lambda: json.loads(command(web, "tenant list --json"))[0]["bytes"] == 8 * MIB, 60, "the clone's usage")
-    command(web, "tenant set a --bytes 8MiB")
+    wait_for(lambda: json.loads(command(web, "tenant list --json"))[0]["bytes"] == 16 * MIB, 60, "the clone's usage")
+    command(web, "tenant set a --bytes 16MiB")
     web.api("POST", "/volumes/a2/clones", 409, name="a5")
     web.api("DELETE", "/volumes/a3")
 

@@ -25,9 +25,10 @@
 namespace claudefs::meta {
 namespace {
 
-void stamp_renamed_directory(const ReadContext& context, Inode& inode) {
-  if (inode.type == FileType::directory && level_of(context) >= kRenamedAtLevel)
-    set_renamed_at(inode, inode.changed);
+// A client's copy of the rows does not know the level. A stamp that its shard omits only delays an expiry.
+void stamp_renamed_directory(const ApplyContext& context, Inode& inode) {
+  if (inode.type != FileType::directory) return;
+  if (!context.keeps_accounts() || level_of(context) >= kRenamedAtLevel) set_renamed_at(inode, inode.changed);
 }
 
 std::unexpected<Error> moved_on() { return fail(Errc::busy, "it changed meanwhile"); }

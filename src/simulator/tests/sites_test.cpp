@@ -8,6 +8,7 @@
 #include "meta/quota.h"
 #include "meta/replica.h"
 #include "meta/retention.h"
+#include "meta/xattr_limit.h"
 #include "simulator/site_users.h"
 #include "simulator/tests/file_rig.h"
 #include "site/conflict.h"
@@ -132,10 +133,14 @@ struct TwoSites : ::testing::Test {
     ASSERT_TRUE(site.run(site.files().write(handle, 0, Buffer::copy_of(text), true)));
     ASSERT_TRUE(site.run(site.files().fsync(handle)));
   }
+  // As a release without the limit could store them.
   static void set_xattrs(Site& site, const std::string& path, int count) {
-    for (int i = 0; i < count; ++i)
-      ASSERT_TRUE(site.run(site.files().set_xattr(inode(site, path).id, "user." + std::to_string(i),
-                                                  Buffer::zeros(64_KiB), meta::XattrMode::set)));
+    const InodeId id = inode(site, path).id;
+    ASSERT_TRUE(site.run(site.files().sync_all()));
+    for (int i = 0; i < count; ++i) {
+      const meta::RestoreXattr set{{id, "user." + std::to_string(i), Buffer::zeros(64_KiB)}};
+      ASSERT_TRUE(site.run(site.admin->router.call(id.shard(), set)));
+    }
   }
   void set_quota(Site& site, meta::QuotaKind kind, u64 id, i64 bytes) {
     meta::SetQuota set{{kind, meta::kDefaultVolume, id}};
