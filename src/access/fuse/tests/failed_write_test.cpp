@@ -52,6 +52,8 @@ TEST_F(FailedWriteTest, ALaterPartOfTheWriteChangesNothing) {
 }
 
 TEST_F(FailedWriteTest, AFileThatOnlyThisMountWritesIsTruncated) {
+  const fuse_getattr_in stat{.getattr_flags = FUSE_GETATTR_FH, .fh = file_.handle};
+  ASSERT_EQ(ask(FUSE_GETATTR, file_.node, bytes_of(stat)).error, 0);  // the create's reply had no lease
   fail_write();
   EXPECT_EQ(truncate(2), 0);
   EXPECT_EQ(content(), "mi");
