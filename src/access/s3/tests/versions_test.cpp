@@ -2,6 +2,7 @@
 // Method: files are copied with their records, as replication, clones, restores and `cp -a` do.
 #include <fcntl.h>
 
+#include "access/s3/detail/conditions.h"
 #include "access/s3/detail/records.h"
 #include "access/s3/tests/gateway_fixture.h"
 
