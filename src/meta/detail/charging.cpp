@@ -195,8 +195,9 @@ void tell_within(ApplyContext& context, const QuotaSubject& subject, InodeId wit
 void tell_removed(ApplyContext& context, const Inode& directory) {
   if (level_of(context) < kRemovedQuotaLevel || CFS_MUTANT(meta_quota_outlives_directory)) return;
   const QuotaSubject subject{QuotaKind::directory, directory.volume, directory.id.value};
-  send(context, home_of(subject, context.shard_count()),
-       RetireQuota{subject, directory.born, context.now(), load_quota(context, subject).version, true});
+  // Its files may be open or have other names, so it stays in the enclosing directory.
+  const RetireQuota retire{subject, directory.born, context.now(), {}, true, false};
+  send(context, home_of(subject, context.shard_count()), retire);
 }
 
 }  // namespace claudefs::meta

@@ -11,11 +11,9 @@ namespace {
 Result<Nothing> apply_retire_quota(ApplyContext& context, const RetireQuota& op) {
   if (op.is_message) note_received(context);
   const QuotaRecord heard = load_quota(context, op.subject);
-  // A new directory with this id may have announced its place since. It cannot have limits yet, because its
-  // count waits for this message.
-  const bool is_current = heard.version == op.version;
-  if (!is_current && !op.is_message) return Nothing{};
-  const InodeId within = is_current && op.leaves_enclosing ? InodeId{} : heard.within;
+  // A new directory with this id cannot have limits before a message arrives, because its count waits for it.
+  if (!op.is_message && heard.version != op.version) return Nothing{};
+  const InodeId within = op.leaves_enclosing ? InodeId{} : heard.within;
   QuotaLimitRecord record = load_limit(context, op.subject);
   if (has_limits(record.limits))
     context.store(removed_quota_key(op.subject, op.born),

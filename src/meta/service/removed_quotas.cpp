@@ -3,6 +3,7 @@
 
 #include <set>
 
+#include "meta/commands.h"
 #include "meta/detail/permission.h"
 #include "meta/detail/quota.h"
 #include "meta/detail/volumes.h"
@@ -21,6 +22,8 @@ using runtime::Task;
 
 constexpr runtime::Duration kRemovedQuotasRetryAfter = std::chrono::seconds(10);
 constexpr runtime::Duration kRemovedQuotasExpireEvery = std::chrono::hours(1);
+constexpr runtime::Duration kRetirementHeardAfter = std::chrono::milliseconds(50);
+constexpr int kMaxRetirementRounds = 100;
 // Covers differing clocks, the time that a snapshot takes, and a trash that expires late.
 constexpr i64 kRemovedQuotaMarginSeconds = 3600;
 
@@ -29,6 +32,12 @@ Task<Result<std::optional<Inode>>> find_living_directory(ShardService* service, 
   const Result<InodeReply> found = co_await service->call_op(id.shard(), GetAttributes(id)).result();
   if (!found && found.error().code != Errc::stale) co_return fail(found.error());
   co_return found && found->inode.volume == subject.volume ? std::optional(found->inode) : std::nullopt;
+}
+
+Task<Result<bool>> pays_for_anything(ShardService* service, QuotaSubject subject) {
+  for (u16 shard = 0; shard < service->shard_count(); ++shard)
+    if (!(co_await service->call_op(ShardId{shard}, ReadQuotaRow(subject))).use.is_nothing()) co_return true;
+  co_return false;
 }
 
 Task<Result<QuotaLimits>> limits_to_restore(ShardService* service, ShardId home, RestoreQuota op) {
@@ -116,23 +125,36 @@ Task<Result<void>> expire_removed_quotas(ShardService* service, ShardId shard, T
   co_return Result<void>();
 }
 
-}  // namespace
-
-Task<Result<void>> retire_stale_quota(ShardService* service, ShardId home, QuotaSubject subject,
+// Returns false if nothing is stale.
+Task<Result<bool>> propose_retirement(ShardService* service, ShardId home, QuotaSubject subject,
                                       std::optional<InodeId> within) {
   const QuotaRecord heard = load_quota(service->machine(home)->reader(), subject);
   if (level_of(service->machine(home)->reader()) < kRemovedQuotaLevel ||
       (!heard.is_limited() && heard.within == InodeId{}))
-    co_return Result<void>();
+    co_return false;
   const std::optional<Inode> living = co_await find_living_directory(service, subject);
-  if (living && living->quota_directory == living->id) co_return Result<void>();
+  if (living && living->quota_directory == living->id) co_return false;
   // A living directory may have announced its place, and be about to get its first quota.
-  const bool leaves_enclosing = !living || (within && *within != heard.within);
-  if (!heard.is_limited() && !leaves_enclosing) co_return Result<void>();
+  bool leaves_enclosing = living && within && *within != heard.within;
+  if (!living && heard.within != InodeId{}) leaves_enclosing = !co_await pays_for_anything(service, subject);
+  if (!heard.is_limited() && !leaves_enclosing) co_return false;
   const Time removed = living ? living->born : time_of(hlc_of(service->env().wall_now()));
   const RetireQuota retire{subject, {}, removed, heard.version, false, leaves_enclosing};
   co_await service->propose_op(home, retire);
-  co_return Result<void>();
+  co_return true;
+}
+
+}  // namespace
+
+// A new directory waits until the home has heard, because its announcement would keep the old place.
+Task<Result<void>> retire_stale_quota(ShardService* service, ShardId home, QuotaSubject subject,
+                                      std::optional<InodeId> within) {
+  for (int round = 0; round < kMaxRetirementRounds; ++round) {
+    const bool was_stale = co_await propose_retirement(service, home, subject, within);
+    if (!was_stale || !within) co_return Result<void>();
+    co_await service->env().executor().sleep(kRetirementHeardAfter);
+  }
+  co_return fail(Errc::busy, "the quota of a removed directory with this id has not ended yet; try again");
 }
 
 Task<Result<Buffer>> restore_quota(NamespaceService& leader, Asked<RestoreQuota> asked) {
@@ -151,7 +173,8 @@ Task<Result<Buffer>> restore_quota(NamespaceService& leader, Asked<RestoreQuota>
   co_return wire::encode(reply);
 }
 
-// The search finds directories that were removed below level 5, or while they got their limits.
+// The search finds directories that were removed below level 5 or while they got their limits, and those
+// whose last file has gone.
 Task<void> clean_up_removed_quotas(ShardService* service, ShardId shard, TrashPolicy trash) {
   for (bool has_searched = false;;) {
     co_await runtime::sleep_until_round(service->env().executor(),

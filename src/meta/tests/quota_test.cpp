@@ -628,6 +628,22 @@ TEST_F(RemovedQuotas, end_with_their_directory_and_pass_to_no_other_with_its_id)
   world.expect_balanced();
 }
 
+TEST_F(RemovedQuotas, stay_in_the_enclosing_directory_while_they_pay_for_a_file) {
+  reach_level();
+  const InodeId outer = limited(kRootInode, "outer", 20).id, inner = world.directory(outer, "inner");
+  const InodeId file = world.cluster.call(inner.shard(), Create{inner, "f"})->inode.id;
+  ASSERT_TRUE(world.cluster.call(outer.shard(), Link{file, outer, "link"}));
+  ASSERT_EQ(world.set(hard(0, 7), world.of(inner)), Errc::ok);
+  ASSERT_TRUE(world.cluster.call(inner.shard(), Unlink{inner, "f"}));
+  remove(outer, "inner");
+  world.cluster.run_for(1h + 1min);
+  EXPECT_EQ(world.state(outer).use.inodes, 2);
+  ASSERT_TRUE(world.cluster.call(outer.shard(), Unlink{outer, "link"}));
+  world.cluster.run_for(3h);
+  EXPECT_EQ(world.state(inner).within, InodeId{});
+  world.expect_balanced();
+}
+
 TEST_F(RemovedQuotas, of_a_lower_level_are_found_and_expire) {
   const Inode old = limited(kRootInode, "old", 7);
   remove(kRootInode, "old");
