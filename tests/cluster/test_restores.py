@@ -108,6 +108,22 @@ def quotas(pg):
     admin(pg, "quota", "set", "--directory", inner, "--bytes", "1MiB")
     check(directory_limits(pg) == {inner.stat().st_ino: (1 << 20, 0)}, f"limits were inherited: {directory_limits(pg)}")
     remove(outer)
+    survivor_of_inner_quota(pg, top / "nested")
+
+
+def survivor_of_inner_quota(pg, outer):
+    """A file that outlives the directory that pays for it stays under the enclosing quota."""
+    outer.mkdir()
+    inner = make_directory(outer / "inner", 0o755)
+    os.link(inner / "file", outer / "link")
+    admin(pg, "quota", "set", "--directory", outer, "--bytes", "2MiB")
+    admin(pg, "quota", "set", "--directory", inner, "--bytes", "1MiB")
+    remove(inner)
+    wait_for(lambda: len(directory_limits(pg)) == 1, 20, "the end of the inner limits")
+    admin(pg, "trash", "restore", "-r", inner, "--to", outer / "again")  # also looks for unused subjects
+    done = call(["dd", "if=/dev/urandom", f"of={outer}/link", "bs=1M", "count=4", "conv=fsync"], env={"LC_ALL": "C"})
+    check("quota exceeded" in done.err, f"4 MiB fit into a quota of 2 MiB: {done.err}")
+    remove(outer)
 
 
 def fill_xattrs(path, prefix):
@@ -211,6 +227,17 @@ def paths(pg):
     admin(pg, "volume", "create", "projects", "index=on")
     top = Path(pg.mount_again("named", volume="projects", options="fsname=lab"))
     check_paths(pg, top, "projects")
+
+    # A link takes the name of a removed directory.
+    first, second = make_directory(top / "first", 0o755), make_directory(top / "second", 0o755)
+    (second / "file").rename(second / "other")
+    remove(second / "other")
+    remove(first)
+    first.symlink_to(second)
+    rows = json.loads(admin(pg, "trash", "list", first, "--json").out)
+    check([row["path"] for row in rows] == ["/first", "/first/file"], f"the trash of its name has {rows}")
+    admin(pg, "trash", "restore", "-r", first, "--to", top / "back")
+    check(os.listdir(top / "back") == ["file"], "another directory's files came back")
 
     # Another client renames the directory of a bind mount, and a new one takes its name.
     other, bound = Path(pg.mount_again("other", volume="projects")), Path(pg.work, "projects-bound")

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <filesystem>
 #include <functional>
 
 #include <fmt/format.h>
@@ -125,9 +126,20 @@ Result<TrashAnswer> ask_trash(Console& console, const TrashFlags& options, const
   return answer;
 }
 
+// A link may have taken the name of what was removed. It is followed if the trash has nothing of that name.
+Result<LastLink> choose_last_link(Console& console, TrashFlags options) {
+  std::error_code error;
+  if (!std::filesystem::is_symlink(options.path, error)) return LastLink::follow;
+  const Result<std::string> own = path_of(options.path, LastLink::keep, options);
+  if (!own || !options.mounted) return LastLink::follow;
+  TRY_ASSIGN(const TrashAnswer answer, ask_trash(console, options, {.trash = {.path = *own, .json = true}}));
+  return Json::parse(answer.text, nullptr, false).empty() ? LastLink::follow : LastLink::keep;
+}
+
 Result<void> list_trash_here(Console& console, const Call& call) {
   TrashFlags options = trash_flags_of(console, call);
-  TRY_ASSIGN(options.path, options.path.empty() ? "/" : path_of(options.path, LastLink::follow, options));
+  TRY_ASSIGN(const LastLink last, choose_last_link(console, options));
+  TRY_ASSIGN(options.path, options.path.empty() ? "/" : path_of(options.path, last, options));
   if (!options.mounted) TRY(choose_mount_here(options));
   TRY_ASSIGN(const TrashAnswer answer,
              ask_trash(console, options, {.trash = {.path = options.path, .json = options.json}}));
@@ -137,11 +149,11 @@ Result<void> list_trash_here(Console& console, const Call& call) {
 
 Result<void> restore_trash_here(Console& console, const Call& call) {
   TrashFlags options = trash_flags_of(console, call);
-  // A link may have taken the name of what was removed.
-  const LastLink last = options.recursive ? LastLink::follow : LastLink::keep;
+  TRY_ASSIGN(const LastLink last, options.recursive ? choose_last_link(console, options) : LastLink::keep);
   TRY_ASSIGN(options.path, path_of(options.path, last, options));
   if (!options.to.empty()) {
-    TRY_ASSIGN(options.to, path_of(options.to, last, options));
+    TRY_ASSIGN(options.to,
+               path_of(options.to, options.recursive ? LastLink::follow : LastLink::keep, options));
   }
   if (!options.mounted) TRY(choose_mount_here(options));
   TRY_ASSIGN(const InodeId id, trash_id_of(options.id));
