@@ -502,6 +502,41 @@ TEST_F(RecoveryPointsOfFullSites, keep_the_last_whole_point_and_say_why) {
   expect_equal_point();
 }
 
+// Deleting the point would free nothing, and nothing could replace it.
+struct RecoveryPointsOfGrowingSurvivors : RecoveryPointsOfFullSites {
+  void SetUp() override {
+    write(a, "old", noise("old", 1_MiB));
+    pair();
+    await_point();
+    sites.world().run_for(30s);
+    sites.world().block(a.hosts()[0], b.hosts()[0]);
+    sites.world().run_for(1min);
+  }
+  void expect_point_after_filling() {
+    const std::string point = status(b).recovery.snapshot;
+    ASSERT_NE(point, "");
+    fill(b);
+    sites.world().run_for(2min);
+    EXPECT_EQ(status(b).recovery.snapshot, point);
+    ASSERT_TRUE(b.run(b.files().unlink(meta::kRootInode, "old", {})));
+    ASSERT_TRUE(b.run(b.files().sync_all()));
+    sites.world().run_for(2min);
+    EXPECT_EQ(status(b).recovery.snapshot, "");
+    sites.world().heal();
+  }
+};
+
+TEST_F(RecoveryPointsOfGrowingSurvivors, stay_beside_more_new_files_than_a_batch) {
+  for (std::size_t i = 0; i < site::kMaxBatch + 100; ++i) write(b, fmt::format("new{}", i), "x");
+  expect_point_after_filling();
+}
+
+TEST_F(RecoveryPointsOfGrowingSurvivors, stay_after_a_restart) {
+  b.cluster.restart_server(*b.cluster.servers()[0]);
+  sites.world().run_for(1min);
+  expect_point_after_filling();
+}
+
 TEST_F(RecoveryPointsOfFullSites, are_not_made_of_a_first_copy_that_does_not_fit) {
   fill(b);
   write(a, "large", noise("large", 3_MiB));

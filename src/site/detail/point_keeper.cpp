@@ -70,19 +70,25 @@ Task<void> PointKeeper::remove_old_points() {
 }
 
 // False if no file that the newest point can have has changed or gone from the live volume.
-Task<bool> PointKeeper::may_keep_deleted_content() {
-  if (!basis_) co_return true;
-  basis_->sent.resize(replica_.shard_count);
-  for (u16 shard = 0; shard < replica_.shard_count; ++shard) {
-    const meta::ReadQueue read{replica_.volume.id, basis_->sent[shard], kMaxBatch};
-    const meta::ReadQueue::Reply page = co_await replica_.router.call(ShardId{shard}, read);
-    if (page.through < page.end) co_return true;
-    std::set<meta::LocalId> changed;
-    for (const meta::QueueEntry& entry : page.entries)
-      if (entry.local.born <= basis_->whole_at) changed.insert(entry.local);
-    for (const auto& [local, state] : co_await replica_.query<meta::ReadInodeStates>(std::move(changed)))
-      if (state.inode.nlink == 0 || state.inode.type == FileType::regular) co_return true;
+Task<bool> PointKeeper::may_keep_deleted_content(meta::Time created) {
+  if (!basis_ || basis_->is_estimate) {
+    if (state_.remote.is_open()) co_return true;
+    // Nothing could replace the point, so only a change that the other site has not received counts.
+    if (!basis_) basis_ = {state_.cursors.sent.shards, created, true};
   }
+  basis_->sent.resize(replica_.shard_count);
+  for (u16 shard = 0; shard < replica_.shard_count; ++shard)
+    for (bool more = true; more;) {
+      const meta::ReadQueue read{replica_.volume.id, basis_->sent[shard], kMaxBatch};
+      const meta::ReadQueue::Reply page = co_await replica_.router.call(ShardId{shard}, read);
+      std::set<meta::LocalId> changed;
+      for (const meta::QueueEntry& entry : page.entries)
+        if (entry.local.born <= basis_->whole_at) changed.insert(entry.local);
+      for (const auto& [local, state] : co_await replica_.query<meta::ReadInodeStates>(std::move(changed)))
+        if (state.inode.nlink == 0 || state.inode.type == FileType::regular) co_return true;
+      more = page.through < page.end;
+      if (more) basis_->sent[shard] = page.through;  // the next look need not read these again
+    }
   co_return false;
 }
 
@@ -93,7 +99,7 @@ Task<void> PointKeeper::give_way() {
     co_return Result<void>();
   std::vector<meta::Snapshot> points =
       co_await list_recovery_points(&replica_.router, replica_.volume.id, state_.link);
-  if (!points.empty() && !co_await may_keep_deleted_content()) points.pop_back();
+  if (!points.empty() && !co_await may_keep_deleted_content(points.back().created)) points.pop_back();
   bool is_removed = false;
   for (const meta::Snapshot& point : points) is_removed = co_await remove_point(point);
   co_await find_newest();

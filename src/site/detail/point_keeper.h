@@ -27,7 +27,7 @@ class PointKeeper {
   Task<void> remove_old_points();
   Task<bool> remove_point(meta::Snapshot point);
   bool must_check_space() const { return replica_.space_watch.demands() != demands_seen_; }
-  Task<bool> may_keep_deleted_content();
+  Task<bool> may_keep_deleted_content(meta::Time created);
   Task<void> give_way();
 
   Replica& replica_;
@@ -43,6 +43,7 @@ class PointKeeper {
   struct Basis {
     std::vector<u64> sent;
     meta::Time whole_at;
+    bool is_estimate = false;  // made after a restart; it misses what was replicated since the point
   };
   std::optional<Basis> basis_;  // unknown after a restart
   u64 demands_seen_ = 0;
