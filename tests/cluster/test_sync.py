@@ -255,6 +255,11 @@ def served_buckets(pg):
             s3_sync("--delete-before", source.format(number), destination.format(number), code=code)
             found = files_in(f"{mounted}/{number}")
             check(found == {"in/a/file", "in/b/file", "a/file", "b/file"}, f"{source} to {destination}: {found}")
+        write(mounted + "/target")
+        os.makedirs(mounted + "/links/in")
+        os.symlink("../../target", mounted + "/links/in/link")
+        s3_sync("--delete-before", mounted + "/links/in/", "s3://site/links", code=3)
+        check(os.path.islink(mounted + "/links/in/link"), "a source that has only links was deleted")
         for source, destination in (("s3://site/3/", "s3://site/3/copy"), ("s3://site/3/", url + "/3/copy"),
                                     (url + "/3/", "s3://site/3/copy")):
             write(mounted + "/3/file")
@@ -269,6 +274,13 @@ def served_buckets(pg):
         s3_sync(local + "/poor/", "s3://site/backup")
         expect(s3_sync(local + "/good/", "s3://site/backup"), replaced=1)
         expect(s3_sync(local + "/good/", "s3://site/backup"), unchanged=1)
+        # As Windows editors save the files of the AWS tools.
+        profile = "[default]\r\n" + "".join(
+            f"{name.lower()} = {env.pop(name)}\r\n" for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"))
+        env |= {"AWS_SHARED_CREDENTIALS_FILE": local + "/credentials", "AWS_CONFIG_FILE": local + "/config"}
+        for encoding in ("utf-8-sig", "utf-16"):
+            write(local + "/credentials", profile.encode(encoding))
+            expect(s3_sync(local + "/good/", "s3://site/backup"), unchanged=1)
     finally:
         gateway.stop()
 

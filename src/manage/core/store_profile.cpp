@@ -1,6 +1,7 @@
 // Finds the source of a store's credentials in the AWS tools' files and variables.
 #include <fmt/format.h>
 
+#include "bootstrap/user_file.h"
 #include "manage/core/store_credentials.h"
 #include "manage/local/process.h"
 
@@ -16,11 +17,12 @@ std::string_view trim_profile_text(std::string_view text) {
 // The credentials file comes first, as with the AWS tools. In the config file, sections have other names.
 Result<StoreProfile> find_aws_profile(const std::string& credentials_file) {
   const std::string name = variable_or("AWS_PROFILE", "default");
-  const Result<std::string> file = read_file(credentials_file);
+  const Result<std::string> file = bootstrap::read_user_file(credentials_file);
   Result<StoreProfile> found = file ? read_profile(*file, name) : fail(file.error());
   if (!found && found.error().code == Errc::not_configured) return found;
-  const std::string config =
-      read_file(variable_or("AWS_CONFIG_FILE", variable_or("HOME", "/root") + "/.aws/config")).value_or("");
+  const std::string config_file =
+      variable_or("AWS_CONFIG_FILE", variable_or("HOME", "/root") + "/.aws/config");
+  const std::string config = bootstrap::read_user_file(config_file).value_or("");
   Result<StoreProfile> configured = read_profile(config, name == "default" ? name : "profile " + name);
   // A role there replaces the keys of the credentials file.
   if (configured ? !found || !configured->role_arn.empty() : configured.error().code == Errc::not_configured)

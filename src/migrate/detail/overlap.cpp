@@ -26,6 +26,7 @@ bool looks_alike(const meta::Inode& one, const meta::Inode& other) {
 
 Task<Result<bool>> has_source_sample(Run& run, Folder& folder) {
   for (const Entry& sample : run.source_samples) {
+    if (sample.inode.type == FileType::symlink) co_return true;  // a bucket shows its target, or nothing
     const std::optional<Entry> found = co_await find_entry(&folder, sample.name);
     if (!found) continue;
     if (looks_alike(sample.inode, found->inode)) co_return true;
@@ -67,15 +68,19 @@ Task<Result<void>> open_source_directory(Run& run, Item root) {
   run.source_directory = co_await root.from->open(directory);
   std::vector<Entry>& samples = run.source_samples;
   if (!root.source.is_directory()) samples.push_back(root.source);
+  std::optional<Entry> link;
   while (samples.empty()) {
     samples = co_await run.source_directory->list();
     if (samples.empty()) break;
+    for (const Entry& entry : samples)
+      if (!link && !entry.error && entry.inode.type == FileType::symlink) link = entry;
     // Only what a bucket shows too. Files tell more than directories.
     std::erase_if(samples, [](const Entry& entry) {
       return entry.error || entry.name.starts_with(".claudefs-") ||
              (!entry.is_directory() && entry.inode.type != FileType::regular);
     });
   }
+  if (samples.empty() && link) samples.push_back(std::move(*link));
   std::ranges::sort(samples, {}, &Entry::is_directory);
   samples.resize(std::min(samples.size(), kSourceSamples));
   co_return Result<void>();
