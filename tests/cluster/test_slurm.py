@@ -104,6 +104,13 @@ def two_clusters(jobs):
     end("20", "other")
     check((scratch("20", "test") / "file").exists() and not scratch("20", "other").exists(), "the wrong job has ended")
     # These began under the hook of 0.4.0.
+    must(["install", "-d", "-o", "job", jobs / "23"])
+    must([HOOK, "end", "23", "test", uid])
+    age_markers(jobs)
+    must([HOOK, "sweep", "other"])
+    check((jobs / "23").exists(), "a cluster deletes the directory of a job that another may have requeued")
+    must([HOOK, "sweep", "test"])
+    check(not (jobs / "23").exists(), "an old directory stays after its job's end")
     for job in ("21", "22"):
         must(["install", "-d", "-o", "job", jobs / job])
         (jobs / job / "file").touch()
