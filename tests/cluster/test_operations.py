@@ -137,6 +137,8 @@ def tolerated_requests(web: Gateway) -> None:
         message = web.api("POST", target, 400, **body)
         check(re.search("is empty|parameter|in the body", message), f"{target} fails with {message}")
     web.api("DELETE", f"{base}?purge=true&snapshot=whole", 400)
+    message = web.api("PUT", "/exports?squash=all", 400, path="/lenient", to=["127.0.0.1"])
+    check("'squash' belongs in the body" in message, f"a misplaced squash fails with {message}")
     names = [each["operationId"] for _, _, each in web.operations()]
     check(len(set(names)) == len(names), "OpenAPI needs unique operation IDs")
 

@@ -142,7 +142,8 @@ void add_export_operations(Table& table) {
             arg::number("--anon-gid", "the gid of squashed users").within(0, UINT32_MAX).by_default("65534"),
             arg::text("--squash", "which of their users become the anonymous one")
                 .one_of("root|all|none")
-                .by_default("root"),
+                .by_default("root")
+                .restricts(),
             arg::text("--sec", "security flavors: sys, krb5, krb5i or krb5p, or several, the best first")
                 .by_default("sys")
                 .command_only(),

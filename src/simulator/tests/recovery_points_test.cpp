@@ -636,6 +636,13 @@ TEST_F(RecoveryPointsOfCheckpoints, stay_for_a_restore_after_the_loss_of_the_oth
   sites.world().heal();
 }
 
+TEST_F(RecoveryPointsOfCheckpoints, stay_for_a_restore_although_the_other_site_is_connected) {
+  const std::string point = status(a).recovery.snapshot;
+  ASSERT_TRUE(a.run(a.admin->set_paused(status(a).link, true)));
+  EXPECT_FALSE(replace_checkpoint());
+  EXPECT_EQ(tree(a, ".snapshots/" + point)["first"].content.size(), checkpoint_bytes);
+}
+
 TEST_F(RecoveryPoints, map_owners_and_are_not_kept_of_a_read_only_replica) {
   write(a, "file", "x");
   ASSERT_TRUE(a.run(a.files().set_attributes(inode(a, "file"), {.uid = 1001})));

@@ -94,9 +94,8 @@ Task<bool> PointKeeper::may_keep_deleted_content(meta::Time created) {
 
 // The image has the newest point's content too, so both go.
 Task<void> PointKeeper::give_way() {
-  // An administrator has kept the last point, or is about to restore it after the loss of the other site.
-  if (state_.pair.recovery_seconds == 0 || (state_.pair.paused && !state_.remote.is_open()))
-    co_return Result<void>();
+  // An administrator has kept the last point, or is about to restore it.
+  if (state_.pair.recovery_seconds == 0 || state_.pair.paused) co_return Result<void>();
   std::vector<meta::Snapshot> points =
       co_await list_recovery_points(&replica_.router, replica_.volume.id, state_.link);
   if (!points.empty() && !co_await may_keep_deleted_content(points.back().created)) points.pop_back();
