@@ -6,6 +6,7 @@ import threading
 import time
 
 from lib import IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, mib, must, noise, wait_for
+from s3_gateways import S3Site, public_policy
 
 SCENARIO = {"area": "space", "limit": 900, "gate": False}
 
@@ -122,6 +123,36 @@ def full_of_attributes(pg):
     return f"ENOSPC after {mib(files * 480_000)} of attributes"
 
 
+def withdraw_access(pg):
+    """Other data fills the devices. Owners can still close and delete what they have."""
+    def hold(*words):
+        site.admin("retention", "hold", *words, held)
+
+    site, held = S3Site(pg), f"{pg.mount}/held"
+    site.admin("volume", "set", "default", "retention=on")
+    site.add_bucket("open", policy=public_policy("open"))
+    site.request("PUT", "open/shared", "text", "x-amz-acl: public-read")
+    for path in (held, *(f"{pg.mount}/open/{n}" for n in range(8))):
+        save(path)
+    os.setxattr(held, "user.note", b"long")
+    pg.remount()  # it has no leases now
+    for node in NODES:
+        free = shutil.disk_usage(pg.fast(node)).free
+        must(["fallocate", "--length", str(free - (60 << 20)), f"{pg.fast(node)}/other"])
+    wait_for(lambda: stays(lambda: any("ENOSPC" in text for text in pg.status()["alerts"])), 90, "full devices")
+    check(is_refused(lambda: os.setxattr(held, "user.note", b"longer")), "an attribute still grows")
+    os.setxattr(held, "user.note", b"x")
+    site.request("DELETE", "open?policy=")
+    site.request("PUT", "open/shared?acl=", "", "x-amz-acl: private")
+    check(site.anonymous("open/shared").status == 403, "the object is still public")
+    for n in range(8):
+        site.request("DELETE", f"open/{n}")
+    hold()
+    hold("--release")
+    os.unlink(held)
+    site.gateway.stop()
+
+
 def stays(condition):
     for _ in range(4):
         time.sleep(3)
@@ -133,6 +164,6 @@ def stays(condition):
 def run(context):
     if not IS_ROOT:
         raise Skip("needs root, to mount small disks")
-    for step in (busy_logs, full_of_attributes):
+    for step in (busy_logs, full_of_attributes, withdraw_access):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, on_small_devices, context, step.__name__, step, limit=450)

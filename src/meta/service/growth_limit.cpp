@@ -13,6 +13,7 @@
 #include "meta/replica.h"
 #include "meta/snapshots.h"
 #include "meta/steps.h"
+#include "meta/xattr_limit.h"
 
 namespace claudefs::meta {
 namespace {
@@ -37,6 +38,7 @@ bool adds_rows(u16 kind, const Buffer& body) {
     case MakeDirectory::kKind:
     case Link::kKind:
     case SetXattr::kKind:
+    case RestoreXattr::kKind:
     case GrantInodes::kKind:  // with these a client would create files by itself
     case PutFiles::kKind:
     case CreateSnapshot::kKind:

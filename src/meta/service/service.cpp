@@ -405,10 +405,15 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
   }
 }
 
-// Runs the request's procedure or, if it has none, proposes the command.
 runtime::Task<Result<Buffer>> Service::run(const cluster::ShardRequest& request, const DecodedPtr& decoded) {
   if (std::optional<Error> why = space_refusal(request))
-    return refuse(request.shard, request.id, std::move(*why));
+    return refuse_unless_exempt(request, decoded, std::move(*why));
+  return dispatch(request, decoded);
+}
+
+// Runs the request's procedure or, if it has none, proposes the command.
+runtime::Task<Result<Buffer>> Service::dispatch(const cluster::ShardRequest& request,
+                                                const DecodedPtr& decoded) {
   if (decoded != nullptr && decoded->has_procedure() && namespace_ != nullptr)
     return decoded->run_procedure(*namespace_, request.shard, request.id, request.body);
   if (const auto procedure = procedures_.find(request.kind); procedure != procedures_.end())

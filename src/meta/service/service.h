@@ -89,11 +89,13 @@ class Service final : public ShardService, public CacheCounterTable {
   runtime::Task<Result<Buffer>> run_under_leases(cluster::ShardRequest request, DecodedPtr decoded,
                                                  Claims claims, cluster::LeaseGrants* grants);
   runtime::Task<Result<Buffer>> run(const cluster::ShardRequest& request, const DecodedPtr& decoded);
+  runtime::Task<Result<Buffer>> dispatch(const cluster::ShardRequest& request, const DecodedPtr& decoded);
   // In service_space.cpp: what a shard does whose replicas are short of space.
   Result<Buffer> limit_growth(const cluster::ShardRequest& request);
   runtime::Duration growth_delay(const cluster::ShardRequest& request);
   std::optional<Error> space_refusal(const cluster::ShardRequest& request) const;
-  runtime::Task<Result<Buffer>> refuse(ShardId shard, cluster::RequestId id, Error why);
+  runtime::Task<Result<Buffer>> refuse_unless_exempt(cluster::ShardRequest request, DecodedPtr decoded,
+                                                     Error why);
   cluster::ShardReply not_leader(ShardId shard) const;
   Hlc feed_clock(ShardId shard);  // 0 without a change feed
   runtime::Task<void> supervise(HostedShard* shard);
