@@ -73,6 +73,7 @@ struct AttributeChange {
   // Linux may have sent this size by itself, to undo a failed write. Then it must remove no other bytes:
   // busy.
   std::optional<KernelSize> after_failed_write = {};
+  bool is_direct = false;  // the handle has O_DIRECT, so a write may have failed before it became a request
 };
 
 struct NewNode {

@@ -1,4 +1,5 @@
 """Quotas of users, groups and the volume on two mounts: refused in write(2) and creat(2), never passed, also with a server killed; report agrees with du."""
+import ctypes
 import errno
 import json
 import mmap
@@ -171,6 +172,25 @@ def refused_direct_write(pg, second):
         there.unlink()
 
 
+def faulting_direct_write(pg, second):
+    """The write fails inside Linux, so the mount sees only the truncation."""
+    libc, there = ctypes.CDLL(None, use_errno=True), Path(second, "faulting")
+    fd = os.open(Path(pg.mount, "faulting"), os.O_WRONLY | os.O_DIRECT | os.O_CREAT)
+    for size in range(MIB, 4 * MIB, MIB):
+        with open(there, "ab") as other:
+            other.write(b"x" * MIB)
+            os.fsync(other.fileno())
+        for _ in range(2):
+            written = libc.pwrite(fd, ctypes.c_void_p(4096), ctypes.c_size_t(MIB), ctypes.c_int64(8 * MIB))
+            check((written, ctypes.get_errno()) == (-1, errno.EFAULT), "an invalid buffer is written")
+            check(there.read_bytes() == b"x" * size, "a write from an invalid buffer removes another mount's bytes")
+    for size in (3 * MIB, 0, MIB):
+        os.ftruncate(fd, size)
+        check(there.stat().st_size == size, f"ftruncate to {size} has no effect")
+    os.close(fd)
+    there.unlink()
+
+
 def run(context):
     pg = Playground(context.work, nodes=3, size="512MiB").up()
     second = pg.mount_again()
@@ -266,5 +286,6 @@ def run(context):
     check("no user" in quota(pg, "set", "--user", "nobody-of-that-name", "--bytes", "1M", code=1).err, "a wrong name")
     recall_during_a_wait(pg, second)
     refused_direct_write(pg, second)
+    faulting_direct_write(pg, second)
     pg.fsck()
     return "%s of %s; %d inodes of 30; the volume took %s of 4 MiB more" % (mib(now["bytes"]), mib(limit), made, mib(taken))

@@ -24,11 +24,27 @@ meta::SetAttributes operation_of(InodeId inode, const AttributeChange& change) {
   return set;
 }
 
-// The three functions below concern the truncation by which Linux undoes a failed write:
+// The five functions below concern the truncation by which Linux undoes a failed write:
 // docs/architecture/kernel.md#failed-writes. It asks for the size that it has cached.
 bool may_be_rollback(State& state, InodeId file, const AttributeChange& change) {
   return change.size && change.after_failed_write && !CFS_MUTANT(client_obeys_rollback) &&
          *change.size >= std::min(change.after_failed_write->at_least, state.kernel.files().min_size(file));
+}
+
+bool may_be_unannounced_rollback(State& state, InodeId file, const AttributeChange& change) {
+  return change.is_direct && change.size && change.size == state.kernel.files().last_size(file) &&
+         !CFS_MUTANT(client_obeys_rollback);
+}
+
+// Afterwards the same truncation cannot be a rollback. With pages, that is left to the next fstat: their
+// invalidation may wait for a write-back, which waits for the truncation.
+Task<void> raise_kernel_size(State& state, InodeId inode) {
+  KernelFiles& kernel = state.kernel.files();
+  if (kernel.may_have_pages(inode)) co_return;
+  const KernelFiles::Lock lock = co_await kernel.lock(inode);
+  const FilePtr file = state.files.find(inode);
+  if (file != nullptr && !kernel.may_have_pages(inode))
+    (void)co_await kernel.update(inode, state.files.visible(*file).size, false);
 }
 
 bool removes_only_failed_write(const State& state, InodeId file, const KernelSize& kernel) {
@@ -36,7 +52,7 @@ bool removes_only_failed_write(const State& state, InodeId file, const KernelSiz
 }
 
 Error refused_rollback() {
-  return {Errc::busy, "a truncation right after a failed write may remove another mount's bytes; repeat it"};
+  return {Errc::busy, "Linux may be undoing a failed write, which would remove another mount's bytes"};
 }
 
 Task<Result<Inode>> apply(State& state, InodeId inode, AttributeChange change) {
@@ -154,13 +170,18 @@ Task<Result<Inode>> FileSystem::set_attributes(InodeId inode, AttributeChange ch
   if (change.size && *change.size > meta::kFileSizeMax)
     co_return fail(Errc::file_too_big, "beyond the largest file");
   if (!may_be_rollback(*state_, inode, change)) change.after_failed_write.reset();
+  const bool has_failed = change.after_failed_write.has_value();
+  if (!has_failed && may_be_unannounced_rollback(*state_, inode, change))
+    change.after_failed_write = kernel_size(inode);
   if (change.after_failed_write && !removes_only_failed_write(*state_, inode, *change.after_failed_write)) {
     // Parts of the write may have succeeded, which Linux does not count.
     state_->kernel.files().note_short_read(inode, *change.size);
     changed_past_kernel(inode);
     Inode now = co_await get_attributes(inode);
-    if (now.size != *change.size) co_return fail(refused_rollback());
-    co_return std::move(now);
+    if (now.size == *change.size) co_return std::move(now);
+    if (now.size > *change.size) co_await raise_kernel_size(*state_, inode);
+    if (now.size > *change.size || has_failed) co_return fail(refused_rollback());
+    change.after_failed_write.reset();
   }
   if (change.size) co_await check_write_share(*state_, inode, change.handle);
   const Promises::Change alone = co_await state_->promises.change(inode);

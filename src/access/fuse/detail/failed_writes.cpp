@@ -5,6 +5,14 @@
 namespace claudefs::access::fuse::detail {
 namespace {
 
+constexpr u32 kAnyThread = UINT32_MAX;  // marks a handle with O_DIRECT, until its release
+
+// With the kernel's writeback cache, a program's truncation also sets the mtime.
+bool looks_like_rollback(const fuse_setattr_in& in) {
+  constexpr u32 kTruncation = FATTR_SIZE | FATTR_FH;
+  return (in.valid & (kTruncation | FATTR_MTIME)) == kTruncation;
+}
+
 KernelState::Writer writer_of(const Request& request, u64 handle) {
   return {request.node(), handle, request.header.pid};
 }
@@ -14,8 +22,9 @@ KernelState::Writer writer_of(const Request& request, u64 handle) {
 void FailedWrites::begin(const Request& request) {
   if (request.opcode() == FUSE_WRITE) {
     const auto in = request.as<fuse_write_in>();
-    const bool is_direct = (in.flags & O_DIRECT) != 0 || (in.write_flags & FUSE_WRITE_LOCKOWNER) != 0;
-    if (is_direct) under_way_[request.header.unique] = {writer_of(request, in.fh), true};
+    const bool bypasses_pages = (in.flags & O_DIRECT) != 0 || (in.write_flags & FUSE_WRITE_LOCKOWNER) != 0;
+    if (bypasses_pages) under_way_[request.header.unique] = {writer_of(request, in.fh), true};
+    note_flags(request.node(), in.fh, in.flags);  // fcntl sets them without a request
   } else if (request.opcode() == FUSE_SETATTR && before(request)) {
     under_way_[request.header.unique] = {writer_of(request, request.as<fuse_setattr_in>().fh), false};
   } else if (!failures_.empty()) {
@@ -53,11 +62,19 @@ void FailedWrites::add(const KernelState::Writer& writer, client::KernelSize siz
     failure.record = records_->put(client::RecordKind::failed_write, wire::encode(writer));
 }
 
+void FailedWrites::note_flags(InodeId inode, u64 handle, u32 flags) {
+  const KernelState::Writer any{inode, handle, kAnyThread};
+  if ((flags & O_DIRECT) != 0 && (flags & O_ACCMODE) != O_RDONLY && !failures_.contains(any)) add(any, {});
+}
+
+bool FailedWrites::is_direct(const Request& setattr) const {
+  const auto in = setattr.as<fuse_setattr_in>();
+  return looks_like_rollback(in) && failures_.contains({setattr.node(), in.fh, kAnyThread});
+}
+
 std::optional<client::KernelSize> FailedWrites::before(const Request& setattr) const {
   const auto in = setattr.as<fuse_setattr_in>();
-  constexpr u32 kTruncation = FATTR_SIZE | FATTR_FH;
-  // With the kernel's writeback cache, a program's truncation also sets the mtime.
-  if ((in.valid & (kTruncation | FATTR_MTIME)) != kTruncation) return std::nullopt;
+  if (!looks_like_rollback(in)) return std::nullopt;
   const auto failure = failures_.find(writer_of(setattr, in.fh));
   return failure == failures_.end() ? std::nullopt : std::optional(failure->second.size);
 }

@@ -1,5 +1,6 @@
-// The threads whose last direct write has failed. Linux may follow such a write with a truncation to its
-// cached size, which looks like ftruncate(2): docs/architecture/kernel.md#failed-writes.
+// The threads whose last direct write has failed, and the handles whose writes can fail without a request.
+// Linux may follow such a write with a truncation to its cached size, which looks like ftruncate(2):
+// docs/architecture/kernel.md#failed-writes.
 #pragma once
 
 #include <map>
@@ -16,7 +17,9 @@ class FailedWrites {
   FailedWrites(client::FileSystem& fs, client::RecordStore* records) : fs_(fs), records_(records) {}
 
   void begin(const Request& request);
-  void answer(u64 unique, bool has_failed);  // before the kernel gets the reply
+  void answer(u64 unique, bool has_failed);               // before the kernel gets the reply
+  void note_flags(InodeId inode, u64 handle, u32 flags);  // of open(2)
+  bool is_direct(const Request& setattr) const;
   // Set if this SETATTR may be such a truncation.
   std::optional<client::KernelSize> before(const Request& setattr) const;
 

@@ -80,6 +80,7 @@ Task<Result<Reply>> setattr(Context& context, Request request) {
   change.caller = caller_of(context, request);
   change.call = request.call();
   change.after_failed_write = context.failed_writes.before(request);
+  change.is_direct = context.failed_writes.is_direct(request);
   const bool truncates = change.size.has_value();
   const bool sets_permissions = change.mode || change.uid || change.gid || change.clear_set_id;
   context.fs.kernel_has_locked(request.node());

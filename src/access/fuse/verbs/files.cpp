@@ -74,6 +74,7 @@ Task<Result<Reply>> created_reply(Context& context, const Request& request, std:
   Reply reply = entry_reply(context, request.node(), name, *inode);
   reply.add(open_out_of(file, past_cache));
   reply.opened_file = file.handle;
+  context.failed_writes.note_flags(inode->id, file.handle.value, request.as<fuse_create_in>().flags);
   co_return reply;
 }
 
@@ -98,6 +99,7 @@ Task<Result<Reply>> open(Context& context, Request request) {
   if (!out) co_return co_await retry_open(context, opened.handle);
   Reply reply = Reply::of(*out);
   reply.opened_file = opened.handle;
+  context.failed_writes.note_flags(request.node(), opened.handle.value, in.flags);
   co_return reply;
 }
 

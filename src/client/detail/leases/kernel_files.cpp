@@ -145,6 +145,11 @@ u64 KernelFiles::min_size(InodeId inode) const {
   return file == nullptr || locked_.contains(inode) ? 0 : file->min_size;
 }
 
+std::optional<u64> KernelFiles::last_size(InodeId inode) const {
+  const File* const file = find(inode);
+  return file == nullptr ? std::nullopt : std::optional(file->last_size);
+}
+
 bool KernelFiles::has_size(InodeId inode) const {
   const File* const file = find(inode);
   return file != nullptr && file->has_size && !file->may_be_larger && !locked_.contains(inode);

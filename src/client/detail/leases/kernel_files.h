@@ -60,7 +60,8 @@ class KernelFiles {
   bool is_tracked(InodeId inode) const { return files_.contains(inode); }
   // True if neither an open nor a reply with these attributes needs a notification.
   bool is_current(const Inode& current, bool has_readers) const;
-  u64 min_size(InodeId inode) const;                      // 0 during a notification
+  u64 min_size(InodeId inode) const;  // 0 during a notification
+  std::optional<u64> last_size(InodeId inode) const;
   bool has_size(InodeId inode) const;                     // the file's, without the writes that are under way
   bool writers_know_size(InodeId inode, u64 size) const;  // then no write leaves a gap
   // True if a read could now be shorter or older than `current`.
