@@ -28,6 +28,23 @@ bool is_required_by_policy(const meta::ReadContext& state, const SegmentRecord& 
          record.granted <= meta::last_cached_at(state, meta::volume_of(record.owner));
 }
 
+// Also under tier=off: the volume may leave it again, and a chunk tells its segment only once.
+void store_required(meta::ApplyContext& context, const SegmentRecord& record, RequiredRecord row) {
+  if (record.state == SegmentState::away) return;
+  const bool needs_no_row =
+      (meta::level_of(context) >= meta::kRequiredContentLevel && is_required_by_policy(context, record)) ||
+      context.get(stored_key(record.id));
+  if (needs_no_row && !row.evict) return;
+  if (const auto before = context.load<RequiredRecord>(required_key(record.id))) {
+    if (before->evict || !row.evict) return;
+    row.since = before->since;
+  }
+  CFS_PROBE(data_segment_required, "a segment must be uploaded before its volume's policy says so");
+  SegmentChange change(context, record.id);
+  context.store(required_key(record.id), row);
+  change.commit();
+}
+
 Result<meta::Nothing> apply_require_chunks(meta::ApplyContext& context, const meta::RequireChunks& op) {
   IndexEffects effects;
   effects.for_upload = op.for_upload;
@@ -85,17 +102,11 @@ void note_move(meta::ApplyContext& context, ChunkRecord& record, IndexEffects& e
 }
 
 void require_segment(meta::ApplyContext& context, const SegmentRecord& record, bool evict) {
-  if (record.state == SegmentState::away || tier_use_of(context, record) == meta::TierUse::off) return;
-  const bool needs_no_row =
-      (meta::level_of(context) >= meta::kRequiredContentLevel && is_required_by_policy(context, record)) ||
-      context.get(stored_key(record.id));
-  if (needs_no_row && !evict) return;
-  const auto before = context.load<RequiredRecord>(required_key(record.id));
-  if (before && (before->evict || !evict)) return;
-  CFS_PROBE(data_segment_required, "a segment must be uploaded before its volume's policy says so");
-  SegmentChange change(context, record.id);
-  context.store(required_key(record.id), RequiredRecord{before ? before->since : context.hlc(), evict});
-  change.commit();
+  store_required(context, record, {context.hlc(), evict});
+}
+
+void require_lost_segment(meta::ApplyContext& context, const SegmentRecord& record) {
+  store_required(context, record, {.since = record.granted});
 }
 
 void forget_required(meta::ApplyContext& context, SegmentId segment) {

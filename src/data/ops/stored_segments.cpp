@@ -105,7 +105,7 @@ Result<meta::Nothing> apply_lose_blob(meta::ApplyContext& context, const LoseBlo
     const auto record = context.load<SegmentRecord>(segment_key(segment));
     if (!place || place->blob != op.blob || !record || record->state != SegmentState::sealed) continue;
     forget_stored(context, segment);
-    if (meta::level_of(context) >= meta::kRequiredContentLevel) require_segment(context, *record);
+    if (meta::level_of(context) >= meta::kRequiredContentLevel) require_lost_segment(context, *record);
   }
   return meta::Nothing{};
 }

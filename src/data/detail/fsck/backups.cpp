@@ -21,13 +21,6 @@ struct UnrequiredContent {
   std::set<VolumeId> snapshots_of;
 };
 
-template <class Op>
-std::map<ShardId, Op> ask_for_segments(const std::vector<SegmentId>& segments) {
-  std::map<ShardId, Op> requests;
-  for (const SegmentId segment : segments) requests[shard_of(segment)].segments.push_back(segment);
-  return requests;
-}
-
 Task<Result<std::vector<SegmentId>>> find_unrequired_segments(FsckRun* run, ChunksOfFile chunks) {
   const Residence there = co_await find_residence(run->env, run->router, std::move(chunks));
   const auto replies =

@@ -2,6 +2,7 @@
 #include "base/log.h"
 #include "data/detail/reduction/consolidator.h"
 #include "data/detail/reduction/repack_plan.h"
+#include "data/detail/tier/rewritten_content.h"
 #include "meta/hlc.h"
 #include "meta/warming.h"
 #include "runtime/periodic.h"
@@ -128,6 +129,7 @@ Task<Result<meta::RepackRegions::Reply>> Consolidator::replace(ShardId shard, Vo
   for (const Buffer& chunk : batch.chunks) bytes += chunk.size();
   if (!is_inline && bytes != 0) co_await background_.throttle.pay(2 * bytes);
   const StoredChunks stored = co_await store(shard, volume, std::move(batch.chunks));
+  co_await inherit_requirement(&background_, shard, volume, &batch.regions, &stored);
   if (is_inline)
     co_return co_await background_.router.call(shard, consolidate_command(batch.regions, stored));
   co_return co_await background_.router.call(shard, repack_command(std::move(batch.regions), stored));

@@ -8,7 +8,7 @@ namespace claudefs::data {
 
 // The row of a segment that is required although its volume's policy does not say so.
 struct RequiredRecord {
-  Hlc since{};
+  Hlc since{};         // backups whose requirements had all arrived before that do not wait for it
   bool evict = false;  // its content was evicted before it moved here, so it leaves flash after the upload
   static auto fields(auto& self) { return field_list(self.since, self.evict); }
 };
@@ -30,6 +30,12 @@ struct FindUnrequired {  // query: those that are on flash, and neither uploaded
   std::vector<SegmentId> segments;
   static auto fields(auto& self) { return field_list(self.segments); }
 };
+template <class Op>
+std::map<ShardId, Op> ask_for_segments(const std::vector<SegmentId>& segments) {
+  std::map<ShardId, Op> requests;
+  for (const SegmentId segment : segments) requests[shard_of(segment)].segments.push_back(segment);
+  return requests;
+}
 void register_required(meta::OperationTable& table);
 
 // These two change the record; the caller stores it.
@@ -37,6 +43,8 @@ void require_chunk(meta::ApplyContext& context, ChunkRecord& record, IndexEffect
 void note_move(meta::ApplyContext& context, ChunkRecord& record, IndexEffects& effects);  // afterwards
 
 void require_segment(meta::ApplyContext& context, const SegmentRecord& record, bool evict = false);
+// Its object is lost. A backup that has already begun waits for it too.
+void require_lost_segment(meta::ApplyContext& context, const SegmentRecord& record);
 // Call it within a SegmentChange.
 void forget_required(meta::ApplyContext& context, SegmentId segment);
 bool is_required(const meta::ReadContext& state, const SegmentRecord& record);
