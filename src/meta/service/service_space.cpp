@@ -2,6 +2,8 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/commands.h"
+#include "meta/detail/keys.h"
+#include "meta/detail/records.h"
 #include "meta/retention.h"
 #include "meta/service/service.h"
 #include "meta/session_volume.h"
@@ -12,8 +14,8 @@
 namespace claudefs::meta {
 namespace {
 
-constexpr std::size_t kRecordUpgradeBytes =
-    64;  // an S3 record of an older release gains fields when it is rewritten
+// An S3 record of an older release gains fields when it is rewritten.
+constexpr std::size_t kRecordUpgradeBytes = 64;
 
 // Withdrawing access, or placing and releasing a hold, sets an attribute but adds next to nothing.
 bool is_xattr_exempt(ShardMachine& machine, const SetXattr& op) {
@@ -42,7 +44,7 @@ runtime::Task<bool> is_exempt_from_refusal(Service* service, cluster::ShardReque
   if (volume == VolumeId{} || volume == kDefaultVolume || request.kind == GrantInodes::kKind) co_return false;
   const Buffer find = wire::encode(FindVolume{std::string(kS3CatalogVolume)});
   const Result<Buffer> catalog = co_await service->call(ShardId{0}, FindVolume::kKind, find).result();
-  co_return catalog&& wire::decode<Volume>(*catalog).value_or(Volume()).id == volume;
+  co_return catalog.has_value() && wire::decode<Volume>(*catalog).value_or(Volume()).id == volume;
 }
 
 }  // namespace
@@ -83,6 +85,10 @@ runtime::Task<Result<Buffer>> Service::refuse_unless_exempt(cluster::ShardReques
   std::optional<Outcome> before =
       request.id.sequence != 0 ? machine(request.shard)->recorded(request.id) : std::nullopt;
   if (before && before->code == Errc::ok) co_return std::move(before->body);
+  // Its leases went with the session. A client that hears this replays what it had buffered under them.
+  const auto session = machine(request.shard)->reader().load<SessionRecord>(session_key(request.id.session));
+  if (session && session->fenced)
+    co_return fail(Errc::fenced, fmt::format("session {} has expired; open a new one", request.id.session));
   CFS_PROBE(meta_device_full, "a request is refused, because a metadata device is full");
   co_return fail(std::move(why));
 }
