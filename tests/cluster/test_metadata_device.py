@@ -2,6 +2,9 @@
 import errno
 import os
 import shutil
+import signal
+import subprocess
+import sys
 import threading
 import time
 
@@ -123,6 +126,32 @@ def full_of_attributes(pg):
     return f"ENOSPC after {mib(files * 480_000)} of attributes"
 
 
+def fill_with_other_data(pg):
+    for node in NODES:
+        free = shutil.disk_usage(pg.fast(node)).free
+        must(["fallocate", "--length", str(free - (60 << 20)), f"{pg.fast(node)}/other"])
+    wait_for(lambda: stays(lambda: any("ENOSPC" in text for text in pg.status()["alerts"])), 90, "full devices")
+
+
+def fenced_writer(pg):
+    """The devices fill while a mount with a buffered write is stopped."""
+    program = ("import os, sys; file = os.open(sys.argv[1], os.O_CREAT | os.O_WRONLY); os.write(file, b'a');"
+               "os.fsync(file); os.write(file, b'b' * 5000); print(flush=True); input(); os.fsync(file)")
+    other, client = pg.mount_again(), pg.client_pid()
+    writer = subprocess.Popen([sys.executable, "-c", program, f"{pg.mount}/buffered"],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    writer.stdout.readline()
+    os.kill(client, signal.SIGSTOP)
+    try:
+        fill_with_other_data(pg)
+        os.stat(f"{other}/buffered")  # fences it
+    finally:
+        os.kill(client, signal.SIGCONT)
+    writer.communicate(b"\n", 60)
+    check(writer.returncode == 0 and os.stat(f"{other}/buffered").st_size == 5001, "the buffered write is lost")
+    pg.umount(other)
+
+
 def withdraw_access(pg):
     """Other data fills the devices. Owners can still close and delete what they have."""
     def hold(*words):
@@ -136,10 +165,7 @@ def withdraw_access(pg):
         save(path)
     os.setxattr(held, "user.note", b"long")
     pg.remount()  # it has no leases now
-    for node in NODES:
-        free = shutil.disk_usage(pg.fast(node)).free
-        must(["fallocate", "--length", str(free - (60 << 20)), f"{pg.fast(node)}/other"])
-    wait_for(lambda: stays(lambda: any("ENOSPC" in text for text in pg.status()["alerts"])), 90, "full devices")
+    fill_with_other_data(pg)
     check(is_refused(lambda: os.setxattr(held, "user.note", b"longer")), "an attribute still grows")
     os.setxattr(held, "user.note", b"x")
     site.request("DELETE", "open?policy=")
@@ -164,6 +190,6 @@ def stays(condition):
 def run(context):
     if not IS_ROOT:
         raise Skip("needs root, to mount small disks")
-    for step in (busy_logs, full_of_attributes, withdraw_access):
+    for step in (busy_logs, full_of_attributes, fenced_writer, withdraw_access):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, on_small_devices, context, step.__name__, step, limit=450)

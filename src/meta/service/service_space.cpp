@@ -2,6 +2,8 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/commands.h"
+#include "meta/detail/keys.h"
+#include "meta/detail/records.h"
 #include "meta/retention.h"
 #include "meta/service/service.h"
 #include "meta/session_volume.h"
@@ -83,6 +85,10 @@ runtime::Task<Result<Buffer>> Service::refuse_unless_exempt(cluster::ShardReques
   std::optional<Outcome> before =
       request.id.sequence != 0 ? machine(request.shard)->recorded(request.id) : std::nullopt;
   if (before && before->code == Errc::ok) co_return std::move(before->body);
+  // Its leases went with the session. A client that hears this replays what it had buffered under them.
+  const auto session = machine(request.shard)->reader().load<SessionRecord>(session_key(request.id.session));
+  if (session && session->fenced)
+    co_return fail(Errc::fenced, fmt::format("session {} has expired; open a new one", request.id.session));
   CFS_PROBE(meta_device_full, "a request is refused, because a metadata device is full");
   co_return fail(std::move(why));
 }
