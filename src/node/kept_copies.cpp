@@ -47,8 +47,8 @@ std::vector<KeptCopy> take_surplus(std::vector<KeptCopy>& kept, meta::Hlc now, r
     const runtime::Duration age = std::chrono::milliseconds(milliseconds_of(std::max(now, copy.at)) - at);
     const u64 span = span_of(age);
     const bool is_first = stay.empty() || milliseconds_of(stay.back().at) / span != at / span;
-    const bool is_exempt = i + kLeast >= kept.size() || copy.number < pinned_below;
-    (is_exempt || (age <= keep && (is_first || &copy == complete)) ? stay : go).push_back(copy);
+    const bool is_exempt = i + kLeast >= kept.size() || copy.number < pinned_below || &copy == complete;
+    (is_exempt || (age <= keep && is_first) ? stay : go).push_back(copy);
   }
   kept = std::move(stay);
   return go;

@@ -7,7 +7,7 @@ namespace claudefs::node {
 
 // Takes out of `kept` what need not stay. These stay: the two newest, and of those that are younger than
 // `keep` one every ten minutes of the last hour, one an hour of the last day, and one a day before that.
-// So does the newest complete one, while it is younger than `keep`, and all numbers below `pinned_below`.
+// So does the newest complete one, however old, and all numbers below `pinned_below`.
 std::vector<KeptCopy> take_surplus(std::vector<KeptCopy>& kept, meta::Hlc now, runtime::Duration keep,
                                    u64 pinned_below = 0);
 // Moves the surplus to `going`. All backups from before a restore stay for `keep` after it, because the

@@ -175,7 +175,7 @@ def refused_direct_write(pg, second):
 def faulting_direct_write(pg, second):
     """The write fails inside Linux, so the mount sees only the truncation."""
     libc, there = ctypes.CDLL(None, use_errno=True), Path(second, "faulting")
-    fd = os.open(Path(pg.mount, "faulting"), os.O_WRONLY | os.O_DIRECT | os.O_CREAT)
+    fd = os.open(Path(pg.mount, "faulting"), os.O_RDWR | os.O_DIRECT | os.O_CREAT)
     for size in range(MIB, 4 * MIB, MIB):
         with open(there, "ab") as other:
             other.write(b"x" * MIB)

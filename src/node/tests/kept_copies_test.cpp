@@ -55,6 +55,14 @@ TEST(KeptCopies, TwoStayHoweverOldTheyAre) {
   EXPECT_EQ(kept.front().number, 2u);
 }
 
+TEST(KeptCopies, TheNewestCompleteOneStaysHoweverOldItIs) {
+  std::vector<KeptCopy> kept;
+  for (u64 n = 1; n <= 5; ++n) kept.push_back({n, after_minutes(n), meta::Hlc{n <= 2 ? 0 : ~u64{0}}, 0});
+  take_surplus(kept, after_minutes(10'000), 1h);
+  ASSERT_EQ(kept.size(), 3u);
+  EXPECT_EQ(kept.front().number, 2u);
+}
+
 TEST(KeptCopies, BackupsFromBeforeARestoreAgeFromTheRestore) {
   const u64 own = first_of_generation(1);
   CopiesRecord backups{.begun = own + 3, .restored_from = 2, .restored_at = after_minutes(5000)};
