@@ -258,8 +258,17 @@ def served_buckets(pg):
         write(mounted + "/target")
         os.makedirs(mounted + "/links/in")
         os.symlink("../../target", mounted + "/links/in/link")
-        s3_sync("--delete-before", mounted + "/links/in/", "s3://site/links", code=3)
-        check(os.path.islink(mounted + "/links/in/link"), "a source that has only links was deleted")
+        write(mounted + "/early/in/file")
+        os.utime(mounted + "/early/in/file", (-3600, -3600))  # a bucket lists no time before 1970
+        for top, name in (("links", "link"), ("early", "file")):
+            for sides in ((mounted, "s3://site"), ("s3://site", mounted)):
+                s3_sync("--delete-before", f"{sides[0]}/{top}/in/", f"{sides[1]}/{top}", code=3)
+                check(os.path.lexists(f"{mounted}/{top}/in/{name}"), f"the source {sides[0]}/{top}/in was deleted")
+        write(mounted + "/runs/third/file")
+        os.symlink("third", mounted + "/runs/latest")
+        for destination in ("s3://site/runs", mounted + "/runs"):
+            s3_sync("--delete-before", "s3://site/runs/latest/", destination, code=3)
+            check(os.path.exists(mounted + "/runs/third/file"), f"{destination} has lost the source behind a link")
         for source, destination in (("s3://site/3/", "s3://site/3/copy"), ("s3://site/3/", url + "/3/copy"),
                                     (url + "/3/", "s3://site/3/copy")):
             write(mounted + "/3/file")

@@ -17,11 +17,15 @@ bool are_in_one_bucket(const Entry& one, const Entry& other) {
   return !one.prefix.empty() && other.prefix.starts_with(one.prefix.substr(0, one.prefix.find('/') + 1));
 }
 
-// An object's time has whole seconds.
+// An object's time has whole seconds, in the years 1970 to 9999.
+i64 listed_time_of(const meta::Inode& inode) {
+  constexpr i64 kLastListedSecond = 253'402'300'799;
+  return std::clamp<i64>(inode.modified.seconds, 0, kLastListedSecond);
+}
+
 bool looks_alike(const meta::Inode& one, const meta::Inode& other) {
-  return one.type == other.type &&
-         (one.type == FileType::directory ||
-          (one.size == other.size && one.modified.seconds == other.modified.seconds));
+  return one.type == other.type && (one.type == FileType::directory ||
+                                    (one.size == other.size && listed_time_of(one) == listed_time_of(other)));
 }
 
 Task<Result<bool>> has_source_sample(Run& run, Folder& folder) {
@@ -29,7 +33,7 @@ Task<Result<bool>> has_source_sample(Run& run, Folder& folder) {
     if (sample.inode.type == FileType::symlink) co_return true;  // a bucket shows its target, or nothing
     const std::optional<Entry> found = co_await find_entry(&folder, sample.name);
     if (!found) continue;
-    if (looks_alike(sample.inode, found->inode)) co_return true;
+    if (found->inode.type == FileType::symlink || looks_alike(sample.inode, found->inode)) co_return true;
     if (sample.is_directory()) continue;
     const Result<Entry> now = co_await run.source_directory->stat_uncached(sample.name).result();
     if (!now || !looks_alike(sample.inode, now->inode)) co_return true;  // it is being written
@@ -88,11 +92,12 @@ Task<Result<void>> open_source_directory(Run& run, Item root) {
 
 Task<Result<bool>> is_source_directory(Run& run, Entry directory, Folder& opened) {
   if (is_same_directory(directory, run.source_directory_entry, true)) co_return true;
-  if (run.options.dry_run || are_in_one_bucket(directory, *run.source_directory_entry) ||
-      !co_await has_source_sample(run, opened))
-    co_return false;
+  // Even in one bucket, a symbolic link can give a directory a second prefix.
+  if (run.options.dry_run || !co_await has_source_sample(run, opened)) co_return false;
   Result<bool> is_seen = co_await write_probe(run, opened, 0, run.source_directory.get()).result();
   if (!is_seen) is_seen.error().text.insert(0, "cannot make sure that this is not the source: ");
+  // The run may have deleted the link that led to the source.
+  if (is_seen && !*is_seen && !run.from_posix) co_await check_source_root(run);
   co_return is_seen;
 }
 
