@@ -122,6 +122,20 @@ def two_clusters(jobs):
     check((start("22", "test", "1") / "file").exists(), "a job that is requeued across the upgrade loses its files")
 
 
+def full_volume(pg, jobs):
+    """The epilog deletes old directories although no byte can be written."""
+    must([HOOK, "create", "30", "0", "0", "test", "0"])
+    must([HOOK, "create", "31", "0", "0", "test", "0"])
+    (jobs / "30/file").write_bytes(noise("full", 2 << 20))
+    must(["sync", jobs / "30/file"])
+    must([HOOK, "end", "30", "test", "0"])
+    age_markers(jobs)
+    must([claudefs(), "quota", "set", "--directory", jobs, "--bytes", "1MiB", "--cluster", pg.cluster_file])
+    must([HOOK, "end", "31", "test", "0"])
+    check(not (jobs / "30.test").exists(), "a full volume is not swept")
+    must([claudefs(), "quota", "clear", "--directory", jobs, "--cluster", pg.cluster_file])
+
+
 def inside(work):
     pg = Playground(str(work), size="1GiB").up()
     pg.wait_level()
@@ -188,6 +202,7 @@ def inside(work):
     check(call([HOOK, "end", "../set"]).code == 1, "the hook takes a path for a job")
     requeued_job(work, mount / "jobs")
     two_clusters(mount / "jobs")
+    full_volume(pg, mount / "jobs")
     return must(["slurmd", "-V"]).out.strip()
 
 
