@@ -3,6 +3,7 @@ import errno
 import json
 import os
 import stat
+import subprocess
 from pathlib import Path
 
 from lib import IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, must, noise, tail, wait_for
@@ -123,6 +124,27 @@ def survivor_of_inner_quota(pg, outer):
     admin(pg, "trash", "restore", "-r", inner, "--to", outer / "again")  # also looks for unused subjects
     done = call(["dd", "if=/dev/urandom", f"of={outer}/link", "bs=1M", "count=4", "conv=fsync"], env={"LC_ALL": "C"})
     check("quota exceeded" in done.err, f"4 MiB fit into a quota of 2 MiB: {done.err}")
+    remove(outer)
+
+
+def interrupted(pg):
+    """A second restore completes the directories that the first has made."""
+    outer = make_directory(Path(pg.mount, "interrupted"), 0o2750, OWNER, LAB)
+    inner = make_directory(outer / "inner", 0o755, OWNER, LAB)
+    for number in range(500):
+        (inner / str(number)).touch()
+    admin(pg, "quota", "set", "--directory", outer, "--bytes", "4MiB")
+    before = [permissions_of(outer), permissions_of(inner)]
+    remove(outer)
+    with subprocess.Popen([claudefs(), "trash", "restore", "-r", inner, "--cluster", pg.cluster_file],
+                          env=clean_environment(pg.work)) as first:
+        wait_for((inner / "0").exists, 60, "the first file", 0.005)
+        first.kill()
+    if first.returncode != 0:
+        admin(pg, "trash", "restore", "-r", inner)
+    after = [permissions_of(outer), permissions_of(inner)]
+    check(after == before, f"{before} came back as {after}")
+    check(directory_limits(pg).get(outer.stat().st_ino) == (4 << 20, 0), f"the limits are {directory_limits(pg)}")
     remove(outer)
 
 
@@ -263,7 +285,7 @@ def run(context):
         raise Skip("other users and bind mounts need root")
     pg = Playground(context.work, nodes=1, size="512MiB", trash_hours=24).up().admit_older_clients()
     wait_for_level(pg)
-    for step in (permissions, quotas, xattrs, after_upgrade, paths, paths_in_older_mounts):
+    for step in (permissions, quotas, interrupted, xattrs, after_upgrade, paths, paths_in_older_mounts):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=180)
     pg.fsck()

@@ -39,6 +39,23 @@ AllAttributes attributes_of(const Inode& inode, const std::vector<meta::Xattr>& 
   return all;
 }
 
+// A directory has this attribute until it gets its final ones, so that a later restore can complete it.
+constexpr const char* kUnfinishedXattr = "user.claudefs.restoring";
+
+std::string unfinished_mark(const Trashed& entry) {
+  return fmt::format("{:x}-{:x}", entry.inode, entry.removed);
+}
+
+// Whether an interrupted restore has made `directory` for `entry`, and nobody has opened it since.
+Task<bool> is_unfinished(FileSystem* files, InodeId directory, const Trashed* entry, Caller caller) {
+  const Result<Inode> now = co_await files->get_attributes(directory).result();
+  if (!now || (now->mode & 077) != 0 || (now->uid != caller.uid && now->uid != entry->attributes.uid))
+    co_return false;
+  const Result<Buffer> mark = co_await files->get_xattr(directory, kUnfinishedXattr, caller).result();
+  if (!mark) co_return false;
+  co_return mark->text() == unfinished_mark(*entry);
+}
+
 }  // namespace
 
 Task<Result<void>> Trash::read_rows() {
@@ -97,7 +114,9 @@ Task<Result<void>> Trash::load() {
     if (entry.is_directory()) {
       if (!directories.insert(entry.path).second) continue;
       const Result<Inode> now = co_await find(entry.path).result();
-      if (now && now->type == FileType::directory) {
+      bool is_replaced = now && now->type == FileType::directory;
+      if (is_replaced) is_replaced = !co_await is_unfinished(&files_, now->id, &entry, caller_);
+      if (is_replaced) {
         replaced_[entry.path] = entry;
         continue;
       }
@@ -160,6 +179,10 @@ Task<Result<InodeId>> Trash::make_directory(std::string path, Trashed like) {
   node.caller = caller_;
   const Inode made = co_await files_.make_directory(std::move(node));
   found_[path] = made.id;
+  if (like.removed != meta::Hlc{}) {
+    const Buffer mark = Buffer::copy_of(unfinished_mark(like));
+    (void)co_await files_.set_xattr(made.id, kUnfinishedXattr, mark, meta::XattrMode::set, caller_).result();
+  }
   made_[path] = std::move(like);
   co_return made.id;
 }
@@ -234,7 +257,11 @@ Task<Result<void>> Trash::restore_one(const Trashed& entry, std::string target, 
     co_return fail(Errc::not_found, "the directory it was in is forgotten; choose a place with --to");
   if (entry.is_directory()) {
     const Inode there = co_await find(target);
-    if (there.type == FileType::directory) co_return Result<void>();
+    if (there.type == FileType::directory) {
+      const bool is_resumed = co_await is_unfinished(&files_, there.id, &entry, caller_);
+      if (is_resumed && made_.emplace(target, entry).second) ++out->directories;
+      co_return Result<void>();
+    }
     if (there.type != FileType::none) co_return fail(Errc::exists);
     co_await make_directory(target, entry);
     ++out->directories;
@@ -262,6 +289,13 @@ Task<Result<Restored>> Trash::restore(std::string path, InodeId inode, bool all_
                                from_.empty() ? "/" : from_));
   if (inode != InodeId{}) from_ = chosen.front()->path;
   to_ = to.empty() ? from_ : normal(std::move(to));
+  // An interrupted restore may also have made the directories above.
+  for (const Trashed& above : entries_) {
+    if (to_ != from_ || !above.is_directory() || !is_below(from_, above.path) || !found_.contains(above.path))
+      continue;
+    const bool is_resumed = co_await is_unfinished(&files_, found_.at(above.path), &above, caller_);
+    if (is_resumed) made_.emplace(above.path, above);
+  }
   Restored out;
   for (const Trashed* entry : chosen) {
     const std::string target = to_ + entry->path.substr(from_.size());
