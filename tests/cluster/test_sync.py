@@ -231,6 +231,9 @@ def overlap(pg):
         write(mounted + "/in/file")
         sync(pg, "--delete-before", url + "/", copy, code=3)
     check(os.path.exists(mounted + "/in/file"), "--delete has emptied a mount")
+    with mounted_at(source + "/bound", "--bind", mounted + "/in"):
+        check("bound" in sync(pg, "--delete-before", source + "/", url, code=1)["error"], "no name of the mount")
+        check(os.path.exists(source + "/bound/file"), "--delete has removed a part of its source")
 
 
 def served_buckets(pg):

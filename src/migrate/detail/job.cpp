@@ -121,8 +121,8 @@ Result<void> parse_shard(std::string_view text, SyncOptions& options) {
 
 Task<Result<void>> run_job(runtime::Env& env, Job job, JobProgress& progress) {
   if (job.options.delete_extra && job.source.kind == Location::Kind::local &&
-      job.destination.kind == Location::Kind::local)
-    co_await check_local_mounts(env, job.source.path, job.destination.path, &job.options.filter);
+      job.destination.kind != Location::Kind::bucket)
+    co_await check_local_mounts(env, job.source.path, job.destination, &job.options.filter);
   co_await run_pass(env, job, progress.copy);
   if (!job.then_verify || job.options.dry_run) co_return Result<void>();
   // With new sessions, so that nothing comes from the writer's cache.

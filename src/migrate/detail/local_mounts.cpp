@@ -50,6 +50,20 @@ std::vector<MountedTree> trees_of(const std::vector<MountedTree>& table, const s
   return trees;
 }
 
+Error shared_mount(const std::string& point, const std::string& shown) {
+  return {Errc::invalid_argument,
+          fmt::format("the mount {} shows {}, so --delete could remove files of the source; unmount it, "
+                      "or use --exclude",
+                      point, shown)};
+}
+
+Result<void> check_volume_mounts(const std::vector<MountedTree>& trees, const std::string& destination) {
+  for (const MountedTree& mount : std::span(trees).subspan(1))
+    if (mount.is_claudefs && mount.root != destination && mount.root.starts_with(destination))
+      return fail(shared_mount(mount.point, mount.root + " of a volume"));
+  return {};
+}
+
 }  // namespace
 
 std::vector<MountedTree> parse_mount_table(std::string_view mountinfo) {
@@ -58,7 +72,8 @@ std::vector<MountedTree> parse_mount_table(std::string_view mountinfo) {
   for (std::string line; std::getline(lines, line);) {
     std::string id, parent, device, root, point;
     if (std::istringstream(line) >> id >> parent >> device >> root >> point)
-      table.push_back({device, unescaped_mount_path(root), unescaped_mount_path(point)});
+      table.push_back({device, unescaped_mount_path(root), unescaped_mount_path(point),
+                       line.contains(" - fuse.claudefs ")});
   }
   return table;
 }
@@ -78,31 +93,32 @@ Result<void> check_mounts(const std::vector<MountedTree>& table, const std::stri
           continue;
         const std::string shown = tree.point + mount.root.substr(tree.root.size());
         if (own.starts_with(other) && shown.starts_with(own)) continue;  // the same, the other way round
-        return fail(
-            Errc::invalid_argument,
-            fmt::format("the mount {} shows {}, so --delete could remove files of the source; unmount it, "
-                        "or use --exclude",
-                        mount.point, shown));
+        return fail(shared_mount(mount.point, shown));
       }
     }
   }
   return {};
 }
 
-Task<Result<void>> check_local_mounts(runtime::Env& env, std::string source, std::string destination,
+Task<Result<void>> check_local_mounts(runtime::Env& env, std::string source, Location destination,
                                       const Filter* filter) {
   return blocking(env, [source, destination, filter]() -> Result<void> {
     namespace fs = std::filesystem;
     std::string top = fs::path(source).filename();
     if (top == "." || top == "..") top.clear();
-    std::error_code no_source, no_destination;
-    const fs::path from = fs::canonical(source, no_source),
-                   to = fs::canonical(fs::path(destination) / top, no_destination);
-    if (no_source || no_destination) return {};  // then nothing is deleted
-    std::ostringstream table;
-    table << std::ifstream("/proc/self/mountinfo").rdbuf();
-    return check_mounts(parse_mount_table(table.view()), with_final_slash(from), with_final_slash(to), top,
-                        *filter);
+    std::error_code missing;  // then nothing is deleted
+    const std::string from = with_final_slash(fs::canonical(source, missing));
+    if (missing) return {};
+    std::ostringstream text;
+    text << std::ifstream("/proc/self/mountinfo").rdbuf();
+    const std::vector<MountedTree> table = parse_mount_table(text.view());
+    const fs::path copy = fs::path(destination.path) / top;
+    if (destination.kind == Location::Kind::volume)
+      return check_volume_mounts(trees_of(table, from, top, *filter),
+                                 with_final_slash(copy.lexically_normal()));
+    const std::string to = with_final_slash(fs::canonical(copy, missing));
+    if (missing) return {};
+    return check_mounts(table, from, to, top, *filter);
   });
 }
 

@@ -3,6 +3,7 @@
 
 #include "migrate/endpoint.h"
 #include "migrate/filter.h"
+#include "migrate/job.h"
 
 namespace claudefs::migrate {
 
@@ -11,6 +12,7 @@ struct MountedTree {
   std::string device;
   std::string root;  // within its file system
   std::string point;
+  bool is_claudefs = false;
 };
 std::vector<MountedTree> parse_mount_table(std::string_view mountinfo);  // skips malformed lines
 
@@ -18,8 +20,9 @@ std::vector<MountedTree> parse_mount_table(std::string_view mountinfo);  // skip
 // and end with a slash. `top` is their path from the root of the transfer.
 Result<void> check_mounts(const std::vector<MountedTree>& table, const std::string& source,
                           const std::string& destination, const std::string& top, const Filter& filter);
-// The same for this machine, and for paths as they were typed.
-Task<Result<void>> check_local_mounts(runtime::Env& env, std::string source, std::string destination,
+// The same for this machine, and for locations as they were typed. The source is local. The table does not
+// say which volume a mount shows, so for a destination in a volume, the same path in any volume counts.
+Task<Result<void>> check_local_mounts(runtime::Env& env, std::string source, Location destination,
                                       const Filter* filter);
 
 }  // namespace claudefs::migrate
