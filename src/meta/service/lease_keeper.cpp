@@ -364,6 +364,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::acquire(cluster::ShardRequest request
   Guard guard = co_await admit(request.shard, session, claims);
   const LedPtr led = guard.led();
   co_await check_not_fenced(*led, session);
+  co_await check_volume(service_.machine(request.shard)->reader(), session, named);  // it may be new
   Buffer reply =
       co_await service_.machine(request.shard)
           ->query(GetAttributes::kKind, wire::encode(GetAttributes{op.inode, op.access, op.caller}));
@@ -397,6 +398,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::acquire_free(cluster::ShardRequest re
       for (const SessionId other : others) start_recall(led, file, other, false);
     // A transaction that was answered may still have to change the file.
     if (!others.empty() || !check_free(state, inode_lock(file), true)) continue;
+    if (!check_volume(state, session, {file})) continue;  // it may be new
     const std::optional<Inode> inode = state.load<Inode>(inode_key(file));
     if (!inode || inode->type == FileType::directory) continue;
     reply.inodes.push_back(*inode);

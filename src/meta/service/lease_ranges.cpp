@@ -81,6 +81,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::acquire_ranges(cluster::ShardRequest 
   const bool is_free = co_await recall_for_range(led, session, op.inode, op.needed);
   if (!is_free) co_return wire::encode(reply);
   // From here to the grant no other task runs.
+  co_await check_volume(machine.reader(), session, std::vector(1, op.inode));  // it may be new
   const Buffer attributes =
       co_await machine.query(GetAttributes::kKind, wire::encode(GetAttributes(op.inode)));
   reply.inode = (co_await wire::decode<InodeReply>(attributes)).inode;

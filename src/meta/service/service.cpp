@@ -381,12 +381,16 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
     std::vector<InodeId> hidden;
     try_reads([&] {
       if (!leases_.free_for(*guard.led(), session, decoded->claims(machine.reader()))) return;
+      // The inode may have been created during the wait.
+      if (Result<void> allowed = check_volume(machine.reader(), session, claims.named); !allowed)
+        return void(early = fail(std::move(allowed.error())));
       found = decoded->read(machine.reader(), [&](InodeId inode) {
         const bool may_show = leases_.may_show(*guard.led(), session, inode);
         if (!may_show) hidden.push_back(inode);
         return may_show;
       });
     });
+    if (early) co_return std::move(*early);
     if (!found) continue;
     if (!hidden.empty() && std::exchange(may_recall_idle, false)) {
       co_await leases_.recall_idle(guard.led(), session, std::move(hidden), true);
@@ -443,6 +447,7 @@ runtime::Task<Result<Buffer>> Service::run_under_leases(cluster::ShardRequest re
     claims = std::move(now);
     guard = co_await leases_.admit(request.shard, session, claims);
   }
+  co_await check_volume(machine.reader(), request.id.session, claims.named);  // they may be new
   // Steps that are decided and have not come yet may put other inodes behind the names, or make the inodes.
   const bool is_of_transaction = request.kind == Prepare::kKind || request.kind == PrepareSteps::kKind;
   if (!is_of_transaction) co_await check_unlocked(machine.reader(), claims.named);
