@@ -191,6 +191,29 @@ def faulting_direct_write(pg, second):
     there.unlink()
 
 
+def faulting_write_after_handover(pg, second):
+    """The new process has never told the kernel a size."""
+    def append():
+        with open(there, "ab") as other:
+            other.write(b"x" * MIB)
+            os.fsync(other.fileno())
+
+    def kernel_size():
+        return int(must(["stat", "--cached=always", "-Lc%s", f"/proc/{os.getpid()}/fd/{fd}"]).out)
+
+    there = Path(second, "inherited")
+    fd = os.open(Path(pg.mount, "inherited"), os.O_WRONLY | os.O_DIRECT | os.O_CREAT)
+    append()
+    must([claudefs(), "mount", "--replace", pg.mount])
+    wait_for(lambda: kernel_size() == MIB, 30, "the new process sets the kernel's size")
+    append()
+    ctypes.CDLL(None).pwrite(fd, ctypes.c_void_p(4096), ctypes.c_size_t(MIB), ctypes.c_int64(8 * MIB))
+    check(there.stat().st_size == 2 * MIB, "a failed write after a handover removes another mount's bytes")
+    os.ftruncate(fd, 0)
+    os.close(fd)
+    there.unlink()
+
+
 def run(context):
     pg = Playground(context.work, nodes=3, size="512MiB").up()
     second = pg.mount_again()
@@ -287,5 +310,6 @@ def run(context):
     recall_during_a_wait(pg, second)
     refused_direct_write(pg, second)
     faulting_direct_write(pg, second)
+    faulting_write_after_handover(pg, second)
     pg.fsck()
     return "%s of %s; %d inodes of 30; the volume took %s of 4 MiB more" % (mib(now["bytes"]), mib(limit), made, mib(taken))

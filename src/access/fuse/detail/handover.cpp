@@ -10,6 +10,14 @@ namespace {
 // So long a request may take that is under way. Programs wait meanwhile.
 constexpr runtime::Duration kAnsweredWithin = 5s;
 constexpr runtime::Duration kDrainPoll = 1ms, kStuckAfter = 100ms;
+
+// Linux undoes a failed write with the size that it has, which a new process knows only once it has set it.
+// The arguments belong to the session. `recovered` is null unless the previous process has crashed.
+Task<void> set_kernel_size(client::FileSystem* fs, runtime::Event* recovered, InodeId file) {
+  if (recovered != nullptr) co_await recovered->wait();
+  const Result<client::Inode> now = co_await fs->get_attributes(file).result();
+  if (now) (void)co_await fs->update_kernel(*now, client::AttributesFor::read);
+}
 }  // namespace
 
 void Session::pass_on(Pending& pending) {
@@ -132,6 +140,8 @@ void Session::take_over(const KernelState& from) {
     context_.passthrough->start(init.as<fuse_init_in>());
   }
   for (const Buffer& packet : from.waiting) take(packet);
+  for (const KernelState::Writer& writer : from.failed_writes)
+    scope_.spawn(set_kernel_size(&context_.fs, is_recovering_ ? &recovered_ : nullptr, writer.inode));
 }
 
 }  // namespace claudefs::access::fuse::detail
