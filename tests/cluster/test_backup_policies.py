@@ -10,7 +10,7 @@ from unittest import mock
 from lib import Playground, Skip, call, check, claudefs, must, noise, wait_for
 from tier_steps import MockBucket
 
-SCENARIO = {"area": "store", "limit": 1500, "gate": False}
+SCENARIO = {"area": "store", "limit": 1800, "gate": False}
 FILES = {f"file{n}": noise(f"file{n}", 40_000) for n in range(8)}
 FILES_BYTES = sum(map(len, FILES.values()))
 
@@ -88,6 +88,38 @@ def repack(work):
         for name in FILES:
             os.truncate(Path(source, name), len(files[name]))
     wait_for(lambda: cluster.pg.status()["space"]["stored"] < 200_000, 90, "repacking", 1)
+    missing = cluster.missing_in_next_backup("source", files)
+    check(not missing, f"a complete backup lacks {missing}")
+    cluster.pg.destroy()
+
+
+def written_across_change(work):
+    """A region has inline data from before and after the change to tiered."""
+    cluster, content = BackedUp(work, "across"), noise("log", 64_000)
+    cluster.admin("volume", "create", "source")
+    with cluster.pg.fresh_mount(volume="source") as source, open(Path(source, "log"), "wb", buffering=0) as log:
+        for at in range(0, len(content), 4_000):
+            if at == 60_000:
+                cluster.admin("volume", "set", "source", "tier=tiered")
+                time.sleep(1)  # the shards hear of it
+            log.write(content[at:at + 4_000])
+            os.fsync(log.fileno())
+    wait_for(lambda: cluster.pg.status()["counts"]["chunks"], 60, "consolidation", 1)
+    check(not cluster.missing_in_next_backup("source", {"log": content}), "a complete backup lacks the log")
+    cluster.pg.destroy()
+
+
+def repack_while_off(work):
+    cluster = BackedUp(work, "repack-off")
+    cluster.fill_source("dedupe=volume")
+    cluster.wait_for_backup()
+    cluster.admin("volume", "set", "source", "tier=off")
+    files = {name: content[:9_000] for name, content in FILES.items()}
+    with cluster.pg.fresh_mount(volume="source") as source:
+        for name, content in files.items():
+            os.truncate(Path(source, name), len(content))
+    wait_for(lambda: 0 < cluster.pg.status()["space"]["stored"] < 100_000, 90, "repacking", 1)
+    cluster.admin("volume", "set", "source", "tier=tiered")
     missing = cluster.missing_in_next_backup("source", files)
     check(not missing, f"a complete backup lacks {missing}")
     cluster.pg.destroy()
@@ -174,6 +206,6 @@ def upgrade(work):
 
 
 def run(context):
-    for step in (policy_change, repack, off_and_back, new_bucket, upgrade):
+    for step in (policy_change, repack, written_across_change, repack_while_off, off_and_back, new_bucket, upgrade):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, context.work, limit=420)

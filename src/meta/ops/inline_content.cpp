@@ -11,7 +11,10 @@
 #include "meta/detail/namespace.h"
 #include "meta/detail/region_queue.h"
 #include "meta/history/rows.h"
+#include "meta/hlc.h"
+#include "meta/image_ids.h"
 #include "meta/ops/propose_if_known.h"
+#include "meta/required_content.h"
 
 namespace claudefs::meta {
 namespace {
@@ -36,6 +39,18 @@ Result<std::optional<std::vector<Extent>>> extents_replaced_by(const ReadContext
   return is_unchanged ? std::optional(std::move(found)) : std::nullopt;
 }
 
+// Backups keep what was written under tier=cache. A region has only the time of its last write, so this goes
+// by the file's age. The index must have the references first.
+void require_if_once_cached(ApplyContext& context, const Inode& file, const ConsolidateRegions::Item& item) {
+  const Hlc last_cached = last_cached_at(context, owning_volume(file.volume));
+  if (last_cached == Hlc{} || file.born > time_of(last_cached)) return;
+  std::vector<codec::ChunkHash> hashes;
+  for (const ConsolidateRegions::Part& part : item.parts)
+    for (const Extent& extent : part.replacements)
+      if (const auto* chunk = std::get_if<ChunkRef>(&extent.content)) hashes.push_back(chunk->hash);
+  require_chunks(context, hashes);
+}
+
 // False if a part was skipped. The file's attributes stay as they are.
 Result<bool> consolidate_region(ApplyContext& context, const ConsolidateRegions::Item& item) {
   if (item.parts.empty()) return true;
@@ -52,6 +67,7 @@ Result<bool> consolidate_region(ApplyContext& context, const ConsolidateRegions:
   }
   CFS_PROBE(meta_region_consolidated, "the inline data of a region becomes chunks");
   edit.finish(false);
+  require_if_once_cached(context, *file, item);
   store_inode(context, *file, *file);  // a pinned file's new chunks must stay on flash too
   return did_all;
 }

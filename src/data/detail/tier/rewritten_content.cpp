@@ -14,10 +14,10 @@ namespace {
 
 using runtime::Task;
 
-// When a tiered volume last had tier=cache. Nothing: it has another policy, or the level is too low.
-std::optional<Hlc> tiered_since(const meta::ReadContext& state, VolumeId volume) {
+// When the volume last had tier=cache. Nothing: it has that policy now, or the level is too low.
+std::optional<Hlc> uncached_since(const meta::ReadContext& state, VolumeId volume) {
   if (meta::level_of(state) < meta::kRequiredContentLevel ||
-      meta::tier_policy_of(state, volume).use != meta::TierUse::tiered)
+      meta::tier_policy_of(state, volume).use == meta::TierUse::cache)
     return std::nullopt;
   return meta::last_cached_at(state, meta::owning_volume(volume));
 }
@@ -48,10 +48,10 @@ Task<Result<void>> inherit_requirement(Background* background, ShardId shard, Vo
                                        const std::vector<meta::RegionWork>* regions,
                                        const StoredChunks* stored) {
   if (stored->chunks.empty()) co_return Result<void>();
-  co_await background->warm(shard, meta::reads_by(tiered_since, volume));
+  co_await background->warm(shard, meta::reads_by(uncached_since, volume));
   const meta::ReadContext* state = background->state(shard);
   if (state == nullptr) co_return fail(Errc::unavailable, "the shard has moved away");
-  const std::optional<Hlc> since = tiered_since(*state, volume);
+  const std::optional<Hlc> since = uncached_since(*state, volume);
   if (!since || !co_await has_required_extent(background, regions, *since)) co_return Result<void>();
   std::set<SegmentId> segments;
   for (const StoredChunk& chunk : stored->chunks) segments.insert(chunk.ref.hint.segment);
