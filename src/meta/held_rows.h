@@ -22,6 +22,7 @@ class HeldRows {
   void set_shard_count(u16 count) { shard_count_ = count; }  // of the cluster; call it before the first put
 
   // What the shards have said.
+  void set_level(u32 level) { level_ = level; }
   void put_inode(const Inode& inode);
   void put_entry(InodeId directory, const Dentry& entry, u64 cookie);
   void put_entry(InodeId directory, const Dentry& entry);
@@ -72,6 +73,7 @@ class HeldRows {
   void remove_all(const std::string& prefix);
 
   u16 shard_count_ = 0;
+  u32 level_ = 2;
   Rows rows_;
   PackedEntries entries_;
   struct SortedFiles {

@@ -5,6 +5,7 @@
 
 #include "base/mutant.h"
 #include "meta/acl.h"
+#include "meta/detail/held_level.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/quota.h"
@@ -41,8 +42,9 @@ bool is_of_entries(std::string_view key) { return key.starts_with(static_cast<ch
 u64 cookie_in(std::string_view key) { return SearchedKey::number(key, 9); }
 
 // Operations differ by the cluster's level, and shards take steps only from level 2 on.
-std::optional<std::string> row_of_other_table(std::string_view key) {
-  static const std::string level = level_key();
+std::optional<std::string> row_of_other_table(std::string_view key, u32 heard_level) {
+  static const std::string level = level_key(), held_level = held_level_key();
+  if (key == held_level) return wire::encode_text(NumberRecord{heard_level});
   if (key != level || CFS_MUTANT(meta_held_at_first_level)) return std::nullopt;
   return wire::encode_text(NumberRecord{2});
 }
@@ -54,7 +56,7 @@ class HeldRows::Reader final : public ReadContext {
  public:
   Reader(const HeldRows& rows, ShardId shard) : rows_(rows), shard_(shard) {}
   std::optional<std::string> get(std::string_view key) const override {
-    if (!is_kept(key)) return row_of_other_table(key);
+    if (!is_kept(key)) return row_of_other_table(key, rows_.level_);
     if (is_of_entries(key)) {
       const auto entry = rows_.entries_.first_from(directory_in_key(key), cookie_in(key));
       return entry && entry->cookie == cookie_in(key) ? std::optional<std::string>(entry->value)

@@ -1,4 +1,5 @@
 #include "meta/detail/parts.h"
+#include "meta/detail/held_level.h"
 
 #include "base/log.h"
 #include "base/mutant.h"
@@ -25,10 +26,12 @@
 namespace claudefs::meta {
 namespace {
 
-// A client's copy of the rows does not know the level. A stamp that its shard omits only delays an expiry.
 void stamp_renamed_directory(const ApplyContext& context, Inode& inode) {
   if (inode.type != FileType::directory) return;
-  if (!context.keeps_accounts() || level_of(context) >= kRenamedAtLevel) set_renamed_at(inode, inode.changed);
+  const u64 level = context.keeps_accounts()
+                        ? level_of(context)
+                        : context.load<NumberRecord>(held_level_key()).value_or(NumberRecord{}).value;
+  if (level >= kRenamedAtLevel) set_renamed_at(inode, inode.changed);
 }
 
 std::unexpected<Error> moved_on() { return fail(Errc::busy, "it changed meanwhile"); }

@@ -109,6 +109,7 @@ std::optional<Result<Buffer>> Delegations::run_mutation(const Operation& op, con
     before.basis.request = op.body;
   }
   const bool sketched = op.writes && !claims.changes.empty() && lacks_extents(claims.changes.front(), op);
+  rows_.set_level(session_.level());
   if (sketched) rows_.sketch_extents(claims.changes.front());
   Result<Buffer> reply =
       rows_.run(op.shard, session_.id(), step, payer(op, lacking), spans ? &spanning : nullptr);
