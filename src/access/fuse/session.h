@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "access/fuse/kernel_state.h"
+#include "access/fuse/page_cache.h"
 #include "client/file_system.h"
 #include "client/operation_sample.h"
 #include "runtime/env.h"
@@ -60,6 +61,8 @@ struct SessionOptions {
   bool shared = true;  // with other clients, so locks and caches belong to the cluster
   // The kernel's own write-back cache. It is off: docs/decisions/0004-kernel-writeback-off.md.
   bool kernel_writeback = false;
+  // Asked at each open. Empty: `readers`. A kernel that cannot map direct descriptors always gets `all`.
+  std::function<PageCache()> page_cache;
   // As uname(2) returns it; some kernels cannot take back every name that they keep.
   std::string kernel_release;
   // The mount has default_permissions. If not, every request goes to the servers with its own uid and gid.
@@ -117,6 +120,7 @@ struct SessionStats {  // totals
   u64 known_inodes = 0;  // inodes that the kernel holds now
   bool over_uring = false;
   bool allows_idmap = false;
+  bool maps_direct_descriptors = false;  // the kernel can; if not, it gets PageCache::all
   std::optional<PassthroughStats> passthrough;
   u64 lent = 0;             // requests that further reactors have answered from loans
   bool can_resend = false;  // the kernel, for a successor
