@@ -15,8 +15,8 @@
 #include <string>
 #include <vector>
 
+#include "client/external_cache.h"
 #include "client/handover.h"
-#include "client/kernel_caches.h"
 #include "client/quota.h"
 #include "client/types.h"
 #include "cluster/shard_call.h"
@@ -113,11 +113,11 @@ class FileSystem {
   // rpc or pushes.
   Task<Result<void>> start();
   // True if start() has found the records of a dead process. Then call recover() before any other verb, but
-  // after set_kernel(). It waits until that process's changes are durable:
+  // after CacheAccess::attach(). It waits until that process's changes are durable:
   // docs/architecture/crash-recovery.md.
   bool is_recovering() const;
   bool is_refused() const;  // the last node that answered does not admit this client
-  Task<void> recover(std::vector<InodeId> kernel_has);
+  Task<void> recover();
   // With Options::records, a protocol serves a call in this order: earlier_call() if the call was resent, the
   // verbs, fail_call() after an error that is reported only once, commit_records(), the reply, end_call().
   std::optional<EarlierCall> earlier_call(CallId call);
@@ -127,8 +127,8 @@ class FileSystem {
   // Instead of start(): goes on with the session of another process, which has called hand_over().
   Task<Result<void>> take_over(Handover from);
   // Call this before any verb, once the other process has called complete_handover() or has ended.
-  Task<void> complete_takeover(bool is_from_older_release = false);
-  // Call this before the kernel's requests are paused. From then on, recalls cannot wait for mapped pages.
+  Task<void> complete_takeover();
+  // Call this before the calls of programs are paused, so that they wait for little.
   Task<Result<void>> prepare_handover();
   // Commits all that is buffered, gives every lease back, and says what another process needs to go on with
   // this session. The caller lets no other call begin meanwhile. Whatever changes something waits from then
@@ -200,7 +200,6 @@ class FileSystem {
   // Up to 1024 regular files, with one request to each shard. Nothing for one that needs get_attributes().
   Task<std::vector<std::optional<LeasedFile>>> leased_files(std::vector<InodeId> inodes);
   Task<Result<Inode>> set_attributes(InodeId inode, AttributeChange change);
-  KernelSize kernel_size(InodeId file) const;
   Task<Result<Buffer>> get_xattr(InodeId inode, std::string name, Caller caller = {});  // no_data: not set
   Task<Result<std::vector<std::string>>> list_xattrs(InodeId inode, Caller caller = {});
   Task<Result<void>> set_xattr(InodeId inode, std::string name, Buffer value, meta::XattrMode mode,
@@ -223,12 +222,10 @@ class FileSystem {
   Task<Result<void>> audit_open(InodeId inode, Caller caller, bool write);  // if audits_opens()
   bool audits_opens() const;
   Task<Result<ReadResult>> read(HandleId handle, u64 offset, u64 length);
-  Task<Result<ReadResult>> read_past_cache(HandleId handle, u64 offset, u64 length);  // fills no kernel pages
   // Buffers `data` (shared, not copied). Returns when it is buffered, not when it is durable. With `append`
   // (O_APPEND) the data goes to the end of the file, wherever that is when it is committed. If a write fails,
-  // its beginning may be in the file. `mapped`: the kernel writes back whole pages of a memory map.
-  Task<Result<void>> write(HandleId handle, u64 offset, Buffer data, bool append = false, bool mapped = false,
-                           CallId call = {});
+  // its beginning may be in the file.
+  Task<Result<void>> write(HandleId handle, u64 offset, Buffer data, bool append = false, CallId call = {});
   // For gateways whose users share a handle: whom the change feed names for its next writes.
   void set_writer(HandleId handle, u32 uid);
   Task<Result<void>> flush(HandleId handle);  // at every close(2) of a descriptor
@@ -296,40 +293,7 @@ class FileSystem {
   // Releases all fcntl locks of the owner on this file, as a close does.
   Task<Result<void>> unlock_all(HandleId handle, u64 owner);
 
-  // Sets the kernel whose caches the leases keep right. Without one, nothing may be cached longer than the
-  // options say.
-  void set_kernel(KernelCaches* kernel);
-  // Call this when you give the kernel the attributes. Returns how long it may trust them, and notes it for a
-  // recall.
-  runtime::Duration give_attributes(InodeId inode);
-  void give_uncached_attributes(InodeId inode);       // call this too if it may not trust them at all
-  void give_unconditional_attributes(InodeId inode);  // and this if it applies them even over newer ones
-  void kernel_has_locked(InodeId inode);              // for a request: it has then applied all of those
-  // Like give_attributes(), for the answer that the name leads to `inode`; 0: that there is no such name.
-  runtime::Duration give_name(InodeId parent, const std::string& name, InodeId inode);
-  // Call this before a reply with a file's attributes. If a read could be older than them, it updates the
-  // kernel's size and pages, and returns the attributes to reply with, which the kernel must not cache. It
-  // waits for locked and dirty pages, so the reply to a truncation cannot use it.
-  Task<std::optional<Inode>> update_kernel(Inode inode, AttributesFor purpose, AttributeRequest request = {});
-  // The same without a reply, for calls that do not ask for the size: splice, copy_file_range and faults.
-  // It may wait for the kernel's writes, so it is only for a lock.
-  Task<Result<void>> update_kernel(HandleId handle);
-  // True while a write that has read an older size may zero pages that have content, or restore that size.
-  // The kernel must then not cache the attributes, so that each read can wait for such writes.
-  bool kernel_has_earlier_writes(InodeId inode) const;
-  Task<void> wait_for_earlier_writes(HandleId handle);  // like KernelCaches::wait_for_writes
-  // For a request whose caller holds the inode's lock and does not write. True if the kernel is now current.
-  Task<bool> refresh_between_writes(InodeId inode);
-  bool kernel_needs_refresh(InodeId inode) const;  // of an open file
-  // The newest that this client knows of an open file, without a request: for KernelCaches::refresh.
-  std::optional<Inode> known_attributes(InodeId inode);
-  bool kernel_may_have_old_permissions(InodeId inode) const;  // if so, its permission checks may be wrong
-  bool kernel_lags(const Inode& inode) const;                 // if so, it must not cache these attributes
-  // The caller of a reply with these permissions has run again. That can save the next open a refresh.
-  void kernel_has_processed(InodeId inode, const Ownership& permissions);
-  void give_size(InodeId inode, u64 size, SizeReply reply);  // with each reply that has a regular file's size
-  void changed_past_kernel(InodeId inode);    // by this client, but not through the kernel's inode
-  bool is_past_cache(HandleId handle) const;  // OpenFlags::past_cache
+  CacheAccess& caching();  // for a cache above this client
   // Inode::flags, or nothing if no lease covers them.
   std::optional<u32> flags_under_lease(InodeId inode) const;
   // Others may be told that a file stays as it is: a promise. `take_back` is awaited before anybody changes
@@ -344,7 +308,7 @@ class FileSystem {
   LeaseStats lease_stats() const;
   ChangeCounts changes() const;
 
-  // The kernel or protocol no longer knows the inode, so what is cached of it here may go.
+  // The access protocol no longer knows the inode, so what is cached of it here may go.
   void forget(InodeId inode);
   // Returns false only if the inode is known to have neither the set-user-id nor the set-group-id bit.
   Task<Result<bool>> may_have_set_id(InodeId inode);

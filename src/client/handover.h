@@ -46,7 +46,7 @@ struct Handover {
   std::vector<File> files;
   std::vector<Directory> directories;
   std::vector<Inode> removed;  // directories that are gone and still in use, with their last attributes
-  std::vector<InodeId> kernel_knows;  // something of these, under leases
+  std::vector<InodeId> leased;  // only releases up to 0.4.0 read it
   // The handles that have these OpenFlags, ascending. MountHandover sends them at its end: releases that
   // know less read what is here as one piece.
   std::vector<HandleId> past_cache{};
@@ -59,7 +59,7 @@ struct Handover {
   std::map<HandleId, std::optional<Caller>> openers{};
   static auto fields(auto& self) {
     return field_list(self.session, self.last_request, self.key, self.last_handle, self.files,
-                      self.directories, self.removed, self.kernel_knows);
+                      self.directories, self.removed, self.leased);
   }
 };
 

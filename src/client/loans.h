@@ -28,10 +28,12 @@ struct LoanUse {
   runtime::Instant answered{};
   InodeId inode{};
   const Inode* attributes = nullptr;  // in the loan's first answer with them; they do not change
-  InodeId parent{};                   // these three: of a lookup
+  runtime::Duration attributes_valid{};
+  InodeId parent{}, place{};  // these four: of a lookup
   const std::string* name = nullptr;
   runtime::Duration name_valid{};
-  u64 bytes = 0;  // read or written
+  u64 offset = 0, bytes = 0;  // read or written
+  bool is_write = false, fills_cache = false, is_short = false;
 };
 
 // The access protocol, on the main reactor.
@@ -39,7 +41,10 @@ class LoanUser {
  public:
   virtual ~LoanUser() = default;
   virtual bool allows_loans() const = 0;  // if it turns false, all loans end within a moment
-  virtual bool kernel_has(InodeId inode) const = 0;
+  virtual bool knows(InodeId) const { return false; }
+  virtual bool may_lend_file(const Inode&, bool /*is_being_written*/) const { return true; }
+  virtual bool may_lend_for_writing(HandleId, InodeId) const { return true; }
+  virtual bool may_lend_names(InodeId /*directory*/, InodeId /*place*/) const { return true; }
   virtual bool may_lend_name(InodeId parent, const std::string& name, InodeId inode) const = 0;
   // In the order of the uses. It may be called from within any verb, so it must only keep books.
   virtual void on_use(const LoanUse& use) = 0;
@@ -56,6 +61,8 @@ class Lending {
   virtual void lend_names(InodeId directory, const std::string& name) = 0;  // this one, and some others
   virtual void lend_for_writing(HandleId handle) = 0;
   virtual void end_loan(InodeId inode) = 0;
+  virtual void end_write_loan(InodeId inode) = 0;
+  virtual void note_size(InodeId inode, u64 size) = 0;  // that another answer gives to a cache
   // Applies all uses so far. Call it before each verb that a program may have called after one of them.
   virtual void settle() = 0;
 
@@ -72,7 +79,7 @@ class Borrower {
 
   struct Found {
     Inode inode;
-    runtime::Duration attributes_valid{}, name_valid{};  // for a kernel
+    runtime::Duration attributes_valid{}, name_valid{};  // the remaining time of their leases
   };
   std::optional<Found> lookup(const Requester& by, InodeId parent, const std::string& name);
   std::optional<Found> get_attributes(const Requester& by, InodeId inode);
@@ -81,7 +88,7 @@ class Borrower {
   struct Read {
     HandleId handle;
     u64 offset = 0, length = 0;
-    bool fills_pages = true;
+    bool fills_cache = true;
   };
   // Waits for the cluster at most a second.
   runtime::Task<std::optional<ReadResult>> read(Requester by, InodeId inode, Read read);

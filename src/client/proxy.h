@@ -95,7 +95,6 @@ class ProxyHost final : public ProxySide, private LoanUser {
  private:
   friend Proxy;
   bool allows_loans() const override { return true; }
-  bool kernel_has(InodeId) const override { return false; }
   bool may_lend_name(InodeId, const std::string&, InodeId) const override { return true; }
   void on_use(const LoanUse& use) override;
 

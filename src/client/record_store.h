@@ -49,7 +49,8 @@ enum class RecordKind : u8 {
   write_through,
   allowance,
   quota_reserve,  // the body is the file's ID as a number
-  failed_write,   // of the FUSE session
+  rollback_hint,  // these two: of the FUSE session
+  written_file,
   count,
 };
 

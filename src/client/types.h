@@ -37,10 +37,11 @@ struct OpenFlags {
   bool truncate = false;
   bool clear_set_id = false;  // with truncate, if the caller may not keep set-user-id bits
   bool execute = false;       // the file is opened to be run: needs the right to execute, not to read
-  bool past_cache = false;    // the kernel sends what is written here without keeping it in its pages
+  bool past_cache = false;    // writes bypass the page cache, so the client removes the file's capability
   Caller caller;
   bool keep_access_time = false;   // O_NOATIME: reads through this handle do not renew it
   bool defer_share_check = false;  // to FileSystem::set_share_mode
+  bool has_retained_content = false;  // in an ExternalCache, from before a recall
   CallId call = {};
 };
 struct Opened {
@@ -48,12 +49,7 @@ struct Opened {
   HandleId handle;
   // No other client has changed the content since this one last saw it, so cached pages may stay.
   bool keep_cache = false;
-};
-
-// What is certain about the kernel's size of a file at the moment when a write fails.
-struct KernelSize {
-  u64 at_least = 0;
-  u64 current_under = 0;  // the write lease under which it covers all bytes but that write's; 0: none
+  bool is_being_written = false;  // here, or as it seems by another client
 };
 
 // Changes the fields that are set.
@@ -70,10 +66,6 @@ struct AttributeChange {
   HandleId handle;  // one that is open for writing gives the right to change the size
   Caller caller;
   CallId call = {};
-  // Linux may have sent this size by itself, to undo a failed write. Then it must remove no other bytes:
-  // busy.
-  std::optional<KernelSize> after_failed_write = {};
-  bool is_direct = false;  // the handle has O_DIRECT, so a write may have failed before it became a request
 };
 
 struct NewNode {
@@ -125,6 +117,8 @@ struct LeasedFile {
 struct ReadResult {
   // In order and without gaps. Together they are shorter than asked only at the end of the file.
   std::vector<Buffer> pieces;
+  u64 data_version = 0;    // that was current during the read
+  bool is_leased = false;  // a recall precedes any other client's change of these bytes
   u64 size() const {
     u64 total = 0;
     for (const Buffer& piece : pieces) total += piece.size();

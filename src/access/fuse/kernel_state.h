@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "access/fuse/kernel/page_origins.h"
 #include "access/fuse/passthrough.h"
 #include "base/buffer.h"
 #include "wire/codec.h"
@@ -23,19 +24,29 @@ struct KernelState {
     std::string name;
     static auto fields(auto& self) { return field_list(self.inode, self.parent, self.name); }
   };
-  struct Writer {
+  // Either a cached handle that has O_DIRECT, or, with handle 0, a thread that has announced a truncation.
+  struct RollbackHint {
     InodeId inode{};
     u64 handle = 0;
     u32 thread = 0;
-    auto operator<=>(const Writer&) const = default;
+    auto operator<=>(const RollbackHint&) const = default;
     static auto fields(auto& self) { return field_list(self.inode, self.handle, self.thread); }
+  };
+  struct WrittenFile {
+    InodeId inode{};
+    u64 floor = 0;  // KernelSize::floor()
+    std::vector<PageOrigins::Piece> origins = {};
+    bool lacks_origins = false;  // of the pages that equal the file
+    static auto fields(auto& self) { return field_list(self.inode, self.floor, self.origins, self.lacks_origins); }
   };
   Buffer init;  // the kernel's first request: what it can do
   std::vector<Known> known;
   std::vector<Directory> directories;
   std::vector<Buffer> waiting;          // requests that were read, but not answered
   PassthroughState passthrough;         // MountHandover sends it at its end
-  std::vector<Writer> failed_writes{};  // likewise: see FailedWrites
+  std::vector<RollbackHint> rollback_hints{};  // likewise
+  std::vector<WrittenFile> written{};  // likewise
+  bool maps_direct_descriptors = false;  // likewise; releases up to 0.4.0 did not agree on that
   static auto fields(auto& self) { return field_list(self.init, self.known, self.directories, self.waiting); }
 };
 

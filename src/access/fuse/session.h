@@ -36,22 +36,12 @@ struct ThreadIdentity {
   std::string program;            // as the thread names itself, so it must grant no rights
 };
 
-// The system call in which a thread sleeps. It is not known while the thread runs.
-enum class SystemCall : u8 { not_yet_known, read, seek, other };
-
-// No file has this attribute. Linux holds the inode's lock while it waits for the reply to its removal.
-inline constexpr char kInodeLockXattr[] = "system.claudefs.lock";
-
 // A thread that makes system calls on the mount, as a program does. It stops when this object is destroyed.
 class MountCaller {
  public:
   virtual ~MountCaller() = default;
   virtual u32 thread() const = 0;  // 0 until it runs
   virtual bool has_ended() const = 0;
-  // The probe's statfs has succeeded, or the inode's lock was taken.
-  virtual bool has_reached_mount() const { return false; }
-  // Of a refresh that has ended.
-  virtual client::Refresh outcome() const { return client::Refresh::unavailable; }
 };
 
 struct SessionOptions {
@@ -90,14 +80,6 @@ struct SessionOptions {
   // Starts a walk from the mount's root, which repeats each lookup that gets ESTALE. Empty: a directory that
   // another mount has moved may give ESTALE.
   std::function<std::unique_ptr<MountCaller>(std::vector<std::string> names)> walk_to;
-  // Starts what KernelCaches::refresh describes. May be empty, or return null.
-  std::function<std::unique_ptr<MountCaller>(u64 node, u32 generation)> refresh;
-  // The same for KernelCaches::wait_for_writes: the thread removes kInodeLockXattr.
-  std::function<std::unique_ptr<MountCaller>(u64 node, u32 generation)> lock_inode;
-  // Starts a thread that calls statfs on the mount, and then enters its root. Required with either of those.
-  std::function<std::unique_ptr<MountCaller>()> probe;
-  // May block. Empty: no read waits for earlier writes.
-  std::function<SystemCall(u32 thread)> system_call_of;
   // Awaited when umount(8) is about to unmount without its helper. May be empty.
   std::function<runtime::Task<Result<void>>()> before_unmount;
   // Told of each operation that a program has waited for. Must be quick. May be empty.

@@ -1,18 +1,13 @@
 #include "app/mount/mount_caller.h"
 
 #include <fcntl.h>
-#include <linux/capability.h>
-#include <linux/mount.h>
 #include <linux/openat2.h>
 #include <pthread.h>
 #include <sched.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <sys/vfs.h>
-#include <sys/xattr.h>
 #include <unistd.h>
 
-#include <array>
 #include <atomic>
 #include <cerrno>
 #include <chrono>
@@ -27,8 +22,6 @@
 namespace claudefs::app {
 namespace {
 
-constexpr int kRefreshAttempts = 6;  // the second voids all pending replies, so the first proves nothing
-
 // The thread shares this with the CallerThread, which it may outlive.
 struct MountCalls {
   std::string mount_point;
@@ -37,8 +30,6 @@ struct MountCalls {
   std::function<void(MountCalls&, int root)> run;
   std::atomic<u32> thread = 0;
   std::atomic<bool> has_ended = false;
-  std::atomic<bool> has_reached_mount = false;
-  std::atomic<client::Refresh> outcome = client::Refresh::unavailable;
 };
 
 bool enter_namespace(int mount_namespace) {
@@ -68,65 +59,6 @@ void walk_down(const MountCalls& calls, int root, const std::vector<std::string>
     ::close(std::exchange(directory, open_until_in_place(calls, directory, name)));
   }
   if (directory >= 0) ::close(directory);
-}
-
-// Waits for the root's attributes, to check the permission.
-bool enter_root(int root) { return ::unshare(CLONE_FS) == 0 && ::fchdir(root) == 0; }
-void leave_root() { (void)!::chdir("/"); }  // or the mount would be busy until the thread is gone
-
-// The working directory names the file system, since an O_PATH descriptor cannot.
-int open_node(int root, u64 node, u32 generation) {
-  struct {
-    u32 bytes = 3 * sizeof(u32);
-    int type = 0x81;  // FILEID_INO64_GEN
-    u32 node_high, node_low, generation;
-  } handle{.node_high = static_cast<u32>(node >> 32),
-           .node_low = static_cast<u32>(node),
-           .generation = generation};
-  if (!enter_root(root)) return -1;
-  const long file = ::syscall(SYS_open_by_handle_at, AT_FDCWD, &handle, O_PATH);
-  leave_root();
-  return static_cast<int>(file);
-}
-
-// A forced statx returns the reply, even if Linux has ignored it; the other kind returns what Linux has.
-client::Refresh refresh_attributes(const MountCalls& calls, int file) {
-  for (int attempt = 0; attempt < kRefreshAttempts && !calls.has_ended; ++attempt) {
-    struct statx reply{};
-    struct statx cached{};
-    if (::statx(file, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, &reply) != 0 ||
-        ::statx(file, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_BASIC_STATS, &cached) != 0)
-      return client::Refresh::unavailable;
-    if (attempt != 0 && cached.stx_size <= reply.stx_size && cached.stx_mode == reply.stx_mode &&
-        cached.stx_uid == reply.stx_uid && cached.stx_gid == reply.stx_gid)
-      return client::Refresh::applied;
-  }
-  return client::Refresh::ignored;
-}
-
-enum class InodeLock : u8 { taken, read_only, failed };
-
-// Linux checks for a read-only mount point before it takes the lock, and the permissions after that.
-InodeLock lock_and_unlock(int root, u64 node, u32 generation) {
-  const int file = open_node(root, node, generation);
-  if (file < 0) return errno == ESTALE ? InodeLock::taken : InodeLock::failed;  // no inode, so no writer
-  const std::string path = fmt::format("/proc/thread-self/fd/{}", file);        // it is an O_PATH descriptor
-  const int error = ::removexattr(path.c_str(), access::fuse::kInodeLockXattr) == 0 ? 0 : errno;
-  ::close(file);
-  if (error == EROFS) return InodeLock::read_only;
-  return error == ENOENT ? InodeLock::failed : InodeLock::taken;
-}
-
-// Programs may write through a bind mount although the mount point is read-only. The clone is not attached.
-InodeLock lock_and_unlock_in_clone(int root, u64 node, u32 generation) {
-  const int clone = static_cast<int>(::syscall(SYS_open_tree, root, "", OPEN_TREE_CLONE | AT_EMPTY_PATH));
-  if (clone < 0) return InodeLock::failed;
-  mount_attr writable{.attr_clr = MOUNT_ATTR_RDONLY};
-  InodeLock outcome = InodeLock::failed;
-  if (::syscall(SYS_mount_setattr, clone, "", AT_EMPTY_PATH, &writable, sizeof(writable)) == 0)
-    outcome = lock_and_unlock(clone, node, generation);
-  ::close(clone);
-  return outcome;
 }
 
 // The caller relies on the calls, so `step` is repeated while its last error is a lack of resources.
@@ -177,8 +109,6 @@ class CallerThread final : public access::fuse::MountCaller {
     if (!has_started_) start();
     return calls_->has_ended;
   }
-  bool has_reached_mount() const override { return calls_->has_reached_mount; }
-  client::Refresh outcome() const override { return calls_->outcome; }
 
  private:
   void start() const {
@@ -203,41 +133,6 @@ std::unique_ptr<access::fuse::MountCaller> start_walk(const access::fuse::MountO
   return std::make_unique<CallerThread>(
       mount, std::move(device),
       [names = std::move(names)](MountCalls& calls, int root) { walk_down(calls, root, names); });
-}
-
-bool may_open_by_handle() {
-  __user_cap_header_struct header{.version = _LINUX_CAPABILITY_VERSION_3, .pid = 0};
-  std::array<__user_cap_data_struct, _LINUX_CAPABILITY_U32S_3> sets{};
-  return ::syscall(SYS_capget, &header, sets.data()) == 0 &&
-         (sets[CAP_TO_INDEX(CAP_DAC_READ_SEARCH)].effective & CAP_TO_MASK(CAP_DAC_READ_SEARCH)) != 0;
-}
-
-std::unique_ptr<access::fuse::MountCaller> start_probe(const access::fuse::MountOptions& mount,
-                                                       std::string device) {
-  return std::make_unique<CallerThread>(mount, std::move(device), [](MountCalls& calls, int root) {
-    struct statfs ignored{};
-    calls.has_reached_mount = ::fstatfs(root, &ignored) == 0;
-    if (enter_root(root)) leave_root();
-  });
-}
-
-std::unique_ptr<access::fuse::MountCaller> start_refresh(const access::fuse::MountOptions& mount,
-                                                         std::string device, u64 node, u32 generation) {
-  return std::make_unique<CallerThread>(mount, std::move(device), [=](MountCalls& calls, int root) {
-    const int file = open_node(root, node, generation);
-    if (file < 0) return;
-    calls.outcome = refresh_attributes(calls, file);
-    ::close(file);
-  });
-}
-
-std::unique_ptr<access::fuse::MountCaller> start_inode_lock(const access::fuse::MountOptions& mount,
-                                                            std::string device, u64 node, u32 generation) {
-  return std::make_unique<CallerThread>(mount, std::move(device), [=](MountCalls& calls, int root) {
-    InodeLock outcome = lock_and_unlock(root, node, generation);
-    if (outcome == InodeLock::read_only) outcome = lock_and_unlock_in_clone(root, node, generation);
-    calls.has_reached_mount = outcome == InodeLock::taken;
-  });
 }
 
 }  // namespace claudefs::app

@@ -222,19 +222,9 @@ void connect_session_options(Mount& mount) {
   session.groups_of = groups_of_thread;
   session.identity_of = identity_of_thread;
   session.is_being_killed = [](u32 thread) { return is_ending(thread).value_or(false); };
-  session.system_call_of = system_call_of;
   session.walk_to = [&mount](std::vector<std::string> names) {
     return start_walk(mount.options.mount, mount.device, std::move(names));
   };
-  if (may_open_by_handle()) {
-    session.probe = [&mount] { return start_probe(mount.options.mount, mount.device); };
-    session.refresh = [&mount](u64 node, u32 generation) {
-      return start_refresh(mount.options.mount, mount.device, node, generation);
-    };
-    session.lock_inode = [&mount](u64 node, u32 generation) {
-      return start_inode_lock(mount.options.mount, mount.device, node, generation);
-    };
-  }
   session.on_operation = [&mount](const client::OperationSample& sample) { mount.activity.record(sample); };
   session.begin_trace = [&mount](u32 thread, u32 uid) { return mount.tracer.begin(thread, uid); };
   session.traces_all = [&mount] { return mount.tracer.has_watchers(); };
@@ -315,10 +305,9 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   if (taken && !is_successor) {
     co_await say_taken(*taken);
     mount.owns_session = true;
-    bool is_released = false;
-    co_await mount.reactor.env().offload().run([&] { is_released = wait_until_released(*taken); });
+    co_await mount.reactor.env().offload().run([&] { wait_until_released(*taken); });
     ::close(taken->connection);
-    co_await mount.client->files().complete_takeover(!is_released);
+    co_await mount.client->files().complete_takeover();
   }
   const int device = taken ? taken->device : co_await access::fuse::mount(mount.options.mount);
   if (!is_successor) mount.fuse = ::dup(device);

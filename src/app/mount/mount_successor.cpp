@@ -73,7 +73,7 @@ runtime::Task<Result<void>> wait_for_cluster(Mount& mount, client::ClusterMount*
 }
 
 runtime::Task<void> recover_without_kernel(client::ClusterMount* client, runtime::Event* done) {
-  if (client->files().is_recovering()) co_await client->files().recover({});
+  if (client->files().is_recovering()) co_await client->files().recover();
   done->set();
 }
 

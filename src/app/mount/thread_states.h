@@ -12,9 +12,6 @@ namespace claudefs::app {
 // Returns true from the moment when a signal arrives that ends the thread's process, even if the thread waits
 // in the kernel, and when the thread has ended. Returns nothing if /proc does not show the thread.
 std::optional<bool> is_ending(u32 thread);
-// Returns `other` if /proc does not show the call. It may wait for a lock of the kernel.
-access::fuse::SystemCall system_call_of(u32 thread);
-access::fuse::SystemCall parse_system_call(const std::string& text);  // of /proc/PID/syscall
 bool ignores_signal(u32 thread, int signal);
 // Returns the supplementary groups, or none if /proc does not show the thread.
 std::vector<u32> groups_of_thread(u32 thread);

@@ -12,6 +12,20 @@ using runtime::Task;
 
 class Lender;
 
+class AttachedCache {
+ public:
+  void attach(ExternalCache* cache) { cache_ = cache != nullptr ? cache : &empty_; }
+  ExternalCache* operator->() const { return cache_; }
+  static const AttachedCache& none() {
+    static const AttachedCache detached;
+    return detached;
+  }
+
+ private:
+  ExternalCache empty_;
+  ExternalCache* cache_ = &empty_;
+};
+
 struct Common {
   runtime::Env& env;
   const Options& options;
@@ -19,6 +33,7 @@ struct Common {
   runtime::Scope& scope;     // for work in the background
   Lender* lender = nullptr;  // null in tests of single parts
   Recorder& recorder = Recorder::none();
+  const AttachedCache& cache = AttachedCache::none();
   // Call it before you change anything that a loan of the inode relies on: Lender::end_loan.
   void end_loan(InodeId inode) const;
 };

@@ -10,11 +10,10 @@ State::State(FileSystem::Parts parts, Options given)
       options(std::move(given)),
       stopping(env.executor()),
       lender(env, *this, std::move(parts.links)),
-      common{env, options, stopping, scope, &lender, recorder},
+      common{env, options, stopping, scope, &lender, recorder, cache},
       lease_clock(env.executor()),
       leaders(env),
-      kernel(common, lease_clock, fragments),
-      leases(common, lease_clock, leaders, kernel,
+      leases(common, lease_clock, leaders, 
              [this](InodeId inode) { return files.find(inode) != nullptr || held.needs(inode); }),
       session(common, parts.router, std::move(parts.make_chunk_io), leases, leaders,
               {[this](SessionId expired) { session_ended(expired); }, [this] { volume_ended(); }}),
@@ -26,21 +25,18 @@ State::State(FileSystem::Parts parts, Options given)
       files(common, session, leases, leaders, held, read_times),
       purge_guard(common, session, files, leases),
       promises(common, session, leases, leaders),
-      write_leases(common, session, files, leases, lease_clock, leaders, kernel, promises),
+      write_leases(common, session, files, leases, lease_clock, leaders, promises),
       reader(common, session, files, leases, write_leases),
       gate(env, parts.router, nullptr),
       prefetch(common, scans, session, leases, files, held, reader, listings, names, gate),
-      write_back(common, session, files, leases, leaders, kernel, write_leases, held, allowances),
+      write_back(common, session, files, leases, leaders, write_leases, held, allowances),
       lease_session(common, parts.rpc, parts.pushes, session, leases, lease_clock, leaders, files, inherited),
-      recalls(common, parts.pushes, session, leases, lease_clock, kernel, files, purge_guard, write_leases,
+      recalls(common, parts.pushes, session, leases, lease_clock, files, purge_guard, write_leases,
               write_back, held, promises, inherited),
       replayer(
           common, session, names,
           {std::bind_front(&State::report_conflict, this), std::bind_front(&State::report_lost_locks, this),
-           [this](InodeId inode) {
-             const FilePtr file = files.find(inode);
-             if (file != nullptr && scope.accepting()) scope.spawn(drop_stale_pages(distrust_pages(file)));
-           },
+           [this](InodeId inode) { caching.reject_changes(inode); },
            [this](SessionId ended, std::vector<ShardId> shards) {
              return lease_session.leave(ended, std::move(shards));
            }}),
@@ -58,7 +54,7 @@ void State::start_replay(SessionId expired) {
   for (const auto& [number, handle] : files.handles()) {
     if (!handle.lock_owners.empty()) left.locked.push_back(handle.file->id());
     if (handle.file->unlinked || !handle.file->removal.expired()) left.unlinked.push_back(handle.file->id());
-    if (handle.flags.write && kernel.files().may_have_pages(handle.file->id()))
+    if (handle.flags.write && cache->has_content(handle.file->id()))
       left.mapped.push_back(handle.file->id());
   }
   for (const auto& [inode, file] : files.all()) {
@@ -69,7 +65,7 @@ void State::start_replay(SessionId expired) {
     if (file->is_closed_and_unlinked() || (file->handles == 0 && !file->removal.expired()))
       left.removed.insert(inode);
   }
-  files.pages().forget_all();
+  files.seen().forget_all();
   drop_leases();
   replayer.start(std::move(left));
   purge_guard.tell_all();
@@ -80,7 +76,7 @@ void State::report_conflict(InodeId inode, const Error& error) {
   if (file != nullptr) files.fail_file(*file, error);
   held.note_failure(inode, error);
   if (file != nullptr && file->handles != 0) held.loss_is_known(inode);
-  files.pages().forget(inode);
+  files.seen().forget(inode);
   for (auto& [number, handle] : files.handles()) handle.conflicted |= handle.file == file;
   if (file != nullptr) recorder.all_handles_changed();
 }
@@ -103,7 +99,7 @@ FilePtr State::distrust_pages(FilePtr file) {
 
 // Only a replay makes recovery directories, so the dirty pages cost another session.
 Task<void> State::drop_stale_pages(FilePtr file) {
-  co_await kernel.files().invalidate(file->id());
+  co_await cache->drop_content(file->id());
   --file->dropping_pages;
   recorder.file_changed(file->id());
   if (!file->stale_pages.empty()) (void)co_await session.wait_to_retry(session.id(), session.expired_error());
@@ -117,7 +113,7 @@ void State::session_ended(SessionId expired) {
   lose(lost);
   if (!lost.empty()) held.note_loss(lost_with_session());
   files.drop_what_is_not_committed();
-  files.pages().forget_all();
+  files.seen().forget_all();
   scope.spawn(lease_session.leave(expired));
   drop_leases();
   purge_guard.tell_all();
@@ -128,7 +124,7 @@ void State::volume_ended() {
   lose(held.drop_all());
   files.drop_what_is_not_committed();
   known_usage.reset();
-  files.pages().forget_all();
+  files.seen().forget_all();
   drop_leases();
 }
 

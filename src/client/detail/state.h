@@ -19,6 +19,7 @@
 #include "client/detail/snapshots/views.h"
 #include "client/detail/write/chunk_store.h"
 #include "qos/gate.h"
+#include "client/detail/leases/pending_queries.h"
 
 namespace claudefs::client {
 
@@ -33,16 +34,12 @@ class State {
   HandleId open_handle(const Inode& inode, OpenFlags flags);  // a repeated call gets its earlier one
   void pin_snapshot_id(InodeId id);
   void note_removed(const Inode& directory);
-  // From the first call until the second has ended, the kernel's dirty pages are kept for recovery.
+  // From the first call until the second has ended, the external cache's changes are kept for recovery.
   FilePtr distrust_pages(FilePtr file);
   Task<void> drop_stale_pages(FilePtr file);
   void start_background_work();
 
   Task<Result<void>> flush_files();  // returns the first error
-  // Returns the attributes for a reply. `reply_must_apply`: KernelFiles::must_apply().
-  Task<Inode> update_kernel(FilePtr file, bool reply_must_apply = false);
-  // Only refreshes the kernel's mode and owner, also of a closed file. Returns the attributes for a reply.
-  Task<Inode> refresh_permissions(Inode inode);
 
   runtime::Env& env;
   net::Client* rpc;
@@ -51,11 +48,14 @@ class State {
   Recorder recorder{this, options.records};  // the two exceptions: all parts call them, and they use all
   Lender lender;
   InheritedLeases inherited{env.executor()};
+  AttachedCache cache;
+  CacheAccess caching{*this};
+  bool is_handing_over = false;
   Common common;
   LeaseClock lease_clock;
+  PendingQueries queries{lease_clock};
   ShardLeaders leaders;
   Fragments fragments;
-  KernelTrust kernel;
   LeaseCache leases;
   ClusterSession session;
   Allowances allowances;
@@ -71,7 +71,7 @@ class State {
   PurgeGuard purge_guard;
   Promises promises;
   WriteLeases write_leases;
-  RangeLeases range_leases{session, leases, leaders, kernel, write_leases};
+  RangeLeases range_leases{session, leases, leaders, write_leases};
   Reader reader;
   qos::Gate gate;
   Prefetcher prefetch;
@@ -97,5 +97,8 @@ class State {
   void drop_leases();
   void lose(const std::vector<InodeId>& inodes);
 };
+
+// Reads up to the end of the file as this client knows it now (verbs/read.cpp).
+Task<Result<ReadResult>> read_known(State& state, FilePtr file, u64 offset, u64 length);
 
 }  // namespace claudefs::client

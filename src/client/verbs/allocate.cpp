@@ -69,7 +69,6 @@ Task<Result<void>> FileSystem::allocate(HandleId handle, AllocateRequest request
   const u64 end = request.offset + request.length;
   std::optional<u64> size;
   if (!request.keep_size) size = end;
-  KernelFiles& kernel = state.kernel.files();
   if (request.mode == AllocateMode::punch_hole && !request.keep_size)
     co_return fail(Errc::unsupported, "fallocate: punching a hole keeps the size");
   if (request.mode == AllocateMode::allocate) co_await state.reader.ensure_current(file);
@@ -82,8 +81,6 @@ Task<Result<void>> FileSystem::allocate(HandleId handle, AllocateRequest request
                           request.call);
   else if (!request.keep_size && before.size < end)
     co_await change_range(state, handle, file, std::nullopt, size, request.call);
-  kernel.note_gap(file->id(), size.value_or(0), before.size);
-  kernel.note_write(file->id(), size.value_or(0));
   co_return Result<void>();
 }
 

@@ -121,14 +121,13 @@ Task<Result<u64>> FileSystem::copy_range(CopyRequest request) {
   // The index does not know chunks that are very new. Read and write their bytes instead.
   while (copied < request.length) {
     const u64 piece = std::min(kPiece, request.length - copied);
-    const ReadResult got = co_await read_past_cache(request.from, request.from_offset + copied, piece);
+    const ReadResult got = co_await read(request.from, request.from_offset + copied, piece);
     if (got.pieces.empty()) break;
     for (const Buffer& part : got.pieces) {
       co_await write(request.to, request.to_offset + copied, part);
       copied += part.size();
     }
   }
-  if (copied != 0) state.kernel.files().note_write(target->id(), request.to_offset + copied);
   co_return copied;
 }
 

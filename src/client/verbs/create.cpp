@@ -37,10 +37,9 @@ Opened opened_new(State& state, const Inode& inode, OpenFlags flags) {
   opened.handle = state.open_handle(inode, std::move(flags));
   opened.inode = inode;
   opened.keep_cache = true;
-  state.files.pages().set(inode.id, inode.data_version);
+  state.files.seen().set(inode.id, inode.data_version);
   const FilePtr file = state.files.find(inode.id);
   state.note_name(*file);
-  state.kernel.files().first_opened(inode);
   // The request may have been applied before the outage in which the lock was lost.
   if (file->name && !state.held.check_companion(*file->name))
     state.files.handles().at(opened.handle).conflicted = true;

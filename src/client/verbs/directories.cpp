@@ -125,7 +125,7 @@ Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool wit
     out.inode = entry.dentry.inode;
     out.type = entry.dentry.type;
     out.cookie = entry.cookie;
-    if (entry.inode && !is_split(*entry.inode) && !state.kernel.asked_since(out.inode, started))
+    if (entry.inode && !is_split(*entry.inode) && !state.queries.asked_since(out.inode, started))
       out.attributes = state.files.learn(started, *entry.inode);
     out.name = std::move(entry.dentry.name);
     directory.page.push_back(std::move(out));

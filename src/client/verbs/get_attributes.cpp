@@ -117,7 +117,7 @@ Task<bool> ask_changed_fragment(State* state, InodeId directory) {
 }
 
 Task<Result<Inode>> exact_or_estimated(State& state, InodeId inode, bool may_estimate) {
-  const KernelTrust::Question question(state.kernel, inode);
+  const PendingQueries::Query query(state.queries, inode);
   for (int round = 1;; ++round) {
     co_await state.leases.settled(inode);
     if (const Inode* known = state.leases.attributes(inode)) {
@@ -139,7 +139,7 @@ Task<Result<Inode>> exact_or_estimated(State& state, InodeId inode, bool may_est
     get.inode = inode;
     const u64 started = state.leases.now();
     const Result<meta::InodeReply> reply = co_await state.session.ask(inode.shard(), std::move(get)).result();
-    if (reply && state.kernel.asked_since(inode, started) && round < kRounds) continue;
+    if (reply && state.queries.asked_since(inode, started) && round < kRounds) continue;
     if (reply && is_split(reply->inode)) {
       state.leases.learn_attributes(started, reply->inode);
       const std::optional<Inode> merged = co_await ask_fragments(state, inode, round);

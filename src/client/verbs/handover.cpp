@@ -57,7 +57,7 @@ Task<Result<void>> stop_changes(FileSystem& fs, State& state) {
   co_await fs.flush_all();
   co_await state.purge_guard.tell_untold();  // the leases protect open files only until here
   co_await state.recalls.leave_all();
-  co_await state.kernel.catch_up();
+  co_await state.cache->catch_up();
   std::vector<FilePtr> reserved;
   for (const auto& [number, handle] : state.files.handles())
     if (handle.file->quota.may_be_there) reserved.push_back(handle.file);
@@ -83,25 +83,19 @@ Task<Result<void>> stop_changes(FileSystem& fs, State& state) {
 }  // namespace
 
 Task<Result<void>> FileSystem::prepare_handover() {
-  std::vector<InodeId> writable;
-  for (const auto& [inode, file] : state_->files.all())
-    if (file->writers != 0 && state_->kernel.files().may_have_pages(inode)) writable.push_back(inode);
-  co_await state_->kernel.write_back_mappings(std::move(writable));
-  // So that programs wait for little, and not at all if the cluster is down.
+  // If the cluster is down, programs are not paused at all.
   co_await state_->purge_guard.tell_untold();
   co_return co_await flush_all().result();
 }
 
 Task<Result<Handover>> FileSystem::hand_over() {
   State& state = *state_;
-  state.kernel.set_paused(true);
+  state.is_handing_over = true;
+  std::vector<InodeId> leased = state.leases.all_granted();
   if (const Result<void> stopped = co_await stop_changes(*this, state).result(); !stopped) {
-    state.kernel.inherit(state.kernel.known());
-    state.kernel.set_paused(false);
+    state.is_handing_over = false;
     co_return fail(stopped.error());
   }
-  for (const auto& [inode, file] : state.files.all())
-    if (file->has_mapped_writes) state.kernel.await_in_pause(inode);
   Handover out;
   out.session = state.session.id();
   out.last_request = state.session.last_request();
@@ -122,8 +116,8 @@ Task<Result<Handover>> FileSystem::hand_over() {
   for (const auto& [inode, attributes] : state.directories.removed) out.removed.push_back(attributes);
   out.write_through = state.session.write_through().under_way();
   out.snapshot_ids = state.snapshot_ids.in_use();
-  out.kernel_knows = state.kernel.known();
-  state.kernel.inherit(out.kernel_knows);  // in case this process goes on
+  for (const auto& [inode, file] : state.files.all()) leased.push_back(inode);
+  out.leased = std::move(leased);
   co_return out;
 }
 
@@ -133,15 +127,14 @@ void FileSystem::offer_session(std::function<bool()> is_taken) {
 
 void FileSystem::take_back() {
   state_->recalls.set_answering(true);
-  state_->kernel.set_paused(false);
+  state_->is_handing_over = false;
   state_->session.go_on();
 }
 
 void FileSystem::complete_handover() { state_->recalls.set_answering(false); }
 
 // The other process may have answered the recall of any lease that this one has got so far.
-Task<void> FileSystem::complete_takeover(bool is_from_older_release) {
-  if (is_from_older_release) state_->kernel.inherit_unlisted();
+Task<void> FileSystem::complete_takeover() {
   if (!CFS_MUTANT(successor_keeps_early_leases)) co_await state_->recalls.leave_all();
   state_->recalls.set_answering(true);
   state_->leaders.hurry();  // recalls follow the last keep-alive
@@ -190,7 +183,6 @@ Task<Result<void>> FileSystem::adopt_files(Handover from) {
   }
   for (const Inode& inode : from.removed) state.note_removed(inode);
   state.files.continue_handles(from.last_handle);
-  state.kernel.inherit(from.kernel_knows);
   state.purge_guard.tell_all();
   co_return Result<void>();
 }

@@ -63,43 +63,16 @@ void FileSystem::forget(InodeId inode) {
   if (is_in_snapshot(inode)) state_->snapshot_ids.unpin(inode);
   state_->recorder.erase(RecordKind::snapshot_id, inode.value);
   state_->recorder.erase(RecordKind::removed_directory, inode.value);
-  state_->files.pages().forget(inode);
+  state_->files.seen().forget(inode);
   state_->directories.removed.erase(inode);
   state_->leases.forget(inode);
 }
 
-void FileSystem::set_kernel(KernelCaches* kernel) {
-  state_->kernel.set_kernel(kernel);
-  if (kernel == nullptr) return;
-  // A handover or recovery starts before this, when the kernel's pages and sizes cannot be tracked yet.
-  for (const auto& [inode, file] : state_->files.all())
-    if (file->writers != 0) state_->kernel.files().inherit_writer(inode);
-  state_->kernel.inherit(state_->kernel.known());
-}
 void FileSystem::allow_estimates() { state_->directories.may_estimate = true; }
 
-runtime::Duration FileSystem::give_attributes(InodeId inode) {
-  if (is_in_snapshot(inode)) {
-    state_->pin_snapshot_id(inode);
-    return kSnapshotCacheTime;
-  }
-  return state_->kernel.give_attributes(state_->leases, inode);
-}
-bool FileSystem::is_past_cache(HandleId handle) const {
-  const Result<Handle*> found = state_->files.find_handle(handle);
-  return found && (*found)->flags.past_cache;
-}
 std::optional<u32> FileSystem::flags_under_lease(InodeId inode) const {
   const Inode* known = state_->leases.own_attributes(inode);
   return known == nullptr ? std::nullopt : std::optional<u32>(known->flags);
-}
-runtime::Duration FileSystem::give_name(InodeId parent, const std::string& name, InodeId inode) {
-  // No lease tells when snapshots come and go, so their names are always looked up.
-  if (name == meta::kSnapshotsDirectory)
-    return is_in_snapshot(inode) ? kSnapshotCacheTime : runtime::Duration();
-  if (const std::optional<SnapshotInode> in = snapshot_inode(parent))
-    return in->snapshot == meta::SnapshotId{} ? runtime::Duration() : kSnapshotCacheTime;
-  return state_->kernel.give_name(state_->leases, parent, name, inode);
 }
 void FileSystem::set_promises(TakeBack take_back) { state_->promises.set(std::move(take_back)); }
 bool FileSystem::promise(InodeId inode) { return state_->promises.make(inode); }

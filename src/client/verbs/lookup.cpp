@@ -68,7 +68,7 @@ Task<Result<Inode>> FileSystem::lookup_entry(InodeId parent, std::string name, C
     state.names.remember(parent, name, reply.inode.id);
     state.leases.learn_name(found.started, found.place, name, reply.inode.id);
     if (reply.inode.type != FileType::none && !is_split(reply.inode) &&
-        !state.kernel.asked_since(reply.inode.id, found.started)) {
+        !state.queries.asked_since(reply.inode.id, found.started)) {
       Inode inode = state.files.learn(found.started, reply.inode);
       state.prefetch.on_found(inode);
       co_return inode;

@@ -30,8 +30,7 @@ meta::Access access_of(const OpenFlags& flags) {
 
 // Gets the attributes from the server, or from here if a lease covers them. To open for writing, also gets
 // the write lease if no other client holds a lease on the file.
-Task<Result<meta::InodeReply>> attributes_to_open(State& state, InodeId inode, OpenFlags flags,
-                                                  bool is_retry = false) {
+Task<Result<meta::InodeReply>> attributes_to_open(State& state, InodeId inode, OpenFlags flags) {
   const bool write = flags.write;
   meta::GetAttributes get;
   get.inode = inode;
@@ -59,18 +58,7 @@ Task<Result<meta::InodeReply>> attributes_to_open(State& state, InodeId inode, O
   }
   if (!reply) co_return reply;
   state.leases.learn_attributes(started, reply->inode);
-  // If a newer answer has overtaken this one, a refresh would give the kernel the old permissions again.
-  if (!is_retry && state.kernel.files().had_other_permissions(reply->inode))
-    co_return co_await attributes_to_open(state, inode, std::move(flags), true);
   co_return reply;
-}
-
-// Pages that have outlived a lease may be used again only under a new one, and with the same content.
-bool has_stale_pages(State& state, const Inode& inode) {
-  const std::optional<u64> retained = state.kernel.files().retained_version(inode.id);
-  if (!retained || CFS_MUTANT(client_keeps_stale_pages)) return false;
-  const Inode* leased = state.leases.attributes(inode.id);
-  return leased == nullptr || leased->data_version != *retained;
 }
 
 // A chmod or link makes the access time due. Updating it at the open is cheaper than reading the file again.
@@ -110,18 +98,10 @@ Task<Result<Opened>> FileSystem::open_unaudited(InodeId inode, OpenFlags flags) 
   const auto timer = co_await state_->gate.admit();
   State& state = *state_;
   if (flags.truncate) co_await truncate(*this, inode, flags);
-  meta::InodeReply reply = co_await attributes_to_open(state, inode, flags);
-  // The kernel would drop them after the reply, which is too late for a concurrent open.
-  while (has_stale_pages(state, reply.inode)) {
-    if (state.kernel.files().must_refresh_permissions(inode))
-      (void)co_await state.refresh_permissions(reply.inode);
-    co_await state.kernel.files().invalidate(inode);
-    state.kernel.files().end_retention(inode);
-    reply = co_await attributes_to_open(state, inode, flags);
-  }
-  if (state.kernel.files().retained_version(inode) && flags.read && !flags.keep_access_time)
+  const meta::InodeReply reply = co_await attributes_to_open(state, inode, flags);
+  if (flags.has_retained_content && flags.read && !flags.keep_access_time &&
+      state.files.seen().of(inode) == reply.inode.data_version)
     update_access_time_early(state, reply.inode);
-  state.kernel.files().end_retention(inode);
   if (reply.inode.type == FileType::directory) co_return fail(Errc::is_directory, "open: a directory");
   if (flags.write && meta::is_immutable(reply.inode)) co_return meta::write_protected(reply.inode);
   const u8 share = (flags.read ? meta::kShareRead : 0) | (flags.write ? meta::kShareWrite : 0);
@@ -134,25 +114,17 @@ Task<Result<Opened>> FileSystem::open_unaudited(InodeId inode, OpenFlags flags) 
   const FilePtr file = co_await state.files.file_of(opened.handle);
   if (flags.write) state.note_name(*file);
   const u64 version = file->attributes.data_version;
-  const std::optional<u64> seen = state.files.pages().of(inode);
+  const std::optional<u64> seen = state.files.seen().of(inode);
   // Reads of cached pages do not reach this client. If a read is due to change the access time, drop the
   // pages once.
   const bool hides_a_read =
       flags.read && !flags.keep_access_time && state.read_times.is_due(file->attributes);
   opened.keep_cache = seen == version && !hides_a_read;
   file->was_open_before = seen.has_value();
-  state.files.pages().set(inode, version);
+  state.files.seen().set(inode, version);
   co_await state.purge_guard.tell(inode);
-  if (file->handles == 1) state.kernel.files().first_opened(state.files.visible(*file));
-  if (flags.truncate) give_size(inode, 0, SizeReply::unconditional);
-  // A write or notification would void the pending replies to permission checks. A truncation may keep the
-  // dirty pages of other handles from being written, and the refresh could wait for those.
-  if (state.kernel.files().must_refresh_permissions(inode) && (!flags.truncate || file->handles == 1))
-    (void)co_await state.refresh_permissions(reply.inode);
-  // Mappings and splice will not ask for the size.
-  if (flags.read && !flags.truncate && kernel_lags(state.files.visible(*file)))
-    (void)co_await state.update_kernel(file);
   opened.inode = state.files.visible(*file);
+  opened.is_being_written = state.files.is_being_written(opened.inode);
   co_return opened;
 }
 

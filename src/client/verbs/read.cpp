@@ -93,7 +93,8 @@ void add_merged(ReadResult& out, std::span<const std::vector<Segment>* const> la
   if (offset < end) add_merged(out, below, offset, end);
 }
 
-// Reads up to the end of the file as this client knows it now.
+}  // namespace
+
 Task<Result<ReadResult>> read_known(State& state, FilePtr file, u64 offset, u64 length) {
   // Take these before the committed content: a write-back that ends meanwhile moves bytes from here to there.
   const std::vector<Segment> newest = file->dirty.in(offset, length);
@@ -124,34 +125,27 @@ Task<Result<ReadResult>> read_known(State& state, FilePtr file, u64 offset, u64 
   co_return merged;
 }
 
-enum class FillsPages : bool { no, yes };
+namespace {
 
-// Makes the file's attributes current for a read into the kernel's pages.
-Task<Result<void>> begin_cached_read(State& state, FilePtr file) {
+// Makes the file's attributes current. Returns ReadResult::is_leased.
+Task<Result<bool>> begin_read(State& state, FilePtr file) {
   const InodeId inode = file->id();
-  const bool had_lease = state.leases.granted(inode) != LeaseMode::none && !state.leases.is_leaving(inode);
+  const auto is_granted = [&] {
+    return state.leases.granted(inode) != LeaseMode::none && !state.leases.is_leaving(inode);
+  };
+  const bool had_lease = is_granted();
   const u64 recalls = file->range_lease.recalls;  // counts those of any lease
   co_await state.reader.ensure_current(file);
-  state.kernel.files().give_pages(inode);
   // A lease that began during the wait may be newer than the attributes.
-  const bool kept_lease =
-      had_lease && recalls == file->range_lease.recalls && state.leases.granted(inode) != LeaseMode::none;
+  const bool kept_lease = had_lease && recalls == file->range_lease.recalls;
   const Inode* const leased = state.leases.attributes(inode);
   if (leased != nullptr) file->learn(*leased);
-  if (!kept_lease && leased == nullptr && !is_in_snapshot(inode))
-    state.kernel.files().mark_stale(inode, file->attributes.data_version);
-  co_return Result<void>();
+  co_return is_granted() && (kept_lease || leased != nullptr);
 }
 
-Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u64 length, FillsPages fills,
-                                   u64 arrival) {
-  Handle* const found = co_await state.files.find_usable_handle(handle);
-  const FilePtr file = found->file;
-  const bool keep_access_time = found->flags.keep_access_time;
-  co_await (fills == FillsPages::yes ? begin_cached_read(state, file) : state.reader.ensure_current(file));
+Task<Result<ReadResult>> read_content(State& state, FilePtr file, u64 offset, u64 length, bool keep_access_time) {
   if (offset > meta::kFileSizeMax) co_return ReadResult{};
   length = std::min(length, meta::kFileSizeMax - offset);
-  if (fills == FillsPages::yes) file->pending_writes.note_read(arrival, offset, length);
   u64 size = state.files.visible(*file).size;
   if (length == 0 || offset >= size) co_return ReadResult{};
   if (!keep_access_time) state.read_times.note(file->attributes);
@@ -161,23 +155,29 @@ Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u6
     // The file was cut meanwhile. What it has lost must not read as zeros.
     if (got.size() != 0 && size < offset + got.size() && !CFS_MUTANT(read_beyond_new_size)) continue;
     if (before >= offset + length) co_return got;
-    // The kernel fills the rest of a short answer with zeros. If it has heard of a larger size meanwhile, it
+    // A cache fills the rest of a short answer with zeros. If it has heard of a larger size meanwhile, it
     // takes these zeros for content.
     if (size <= before || CFS_MUTANT(read_ends_at_old_size)) co_return got;
   }
 }
 
-Task<Result<ReadResult>> read_with_retries(State& state, HandleId handle, u64 offset, u64 length,
-                                           FillsPages fills) {
+Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u64 length) {
+  Handle* const found = co_await state.files.find_usable_handle(handle);
+  const FilePtr file = found->file;
+  const bool keep_access_time = found->flags.keep_access_time;
+  const bool is_leased = co_await begin_read(state, file);
+  const u64 data_version = file->attributes.data_version;
+  ReadResult got = co_await read_content(state, file, offset, length, keep_access_time);
+  got.is_leased = is_leased;
+  got.data_version = data_version;
+  co_return got;
+}
+
+}  // namespace
+
+Task<Result<ReadResult>> FileSystem::read(HandleId handle, u64 offset, u64 length) {
+  State& state = *state_;
   const FilePtr file = co_await state.files.file_of(handle);
-  if (fills == FillsPages::yes && !std::exchange(file->has_cached_reads, true))
-    state.lender.end_write_loan(file->id());
-  // Without a lease it may wait for other clients, and those for the recall of the previous process's lease.
-  std::optional<KernelTrust::HeldUp> held_up;
-  if (fills == FillsPages::yes && state.kernel.is_inherited(file->id()) &&
-      state.leases.granted(file->id()) == LeaseMode::none && !CFS_MUTANT(inherited_recall_waits_for_read))
-    held_up.emplace(state.kernel, file->id());
-  const u64 arrival = file->pending_writes.begin_read();
   const u64 size = state.files.visible(*file).size;
   const auto timer =
       co_await state.gate.admit(qos::Resource::read, std::min(length, size - std::min(size, offset)));
@@ -188,25 +188,13 @@ Task<Result<ReadResult>> read_with_retries(State& state, HandleId handle, u64 of
   if (offset == 0) state.prefetch.on_first_read(*file);
   for (;;) {
     const SessionId session = state.session.id();
-    Result<ReadResult> got = co_await read_once(state, handle, offset, length, fills, arrival).result();
+    Result<ReadResult> got = co_await read_once(state, handle, offset, length).result();
     // Bytes that went with the session would lie over what others have written since.
     if (got && session != state.session.id() && !CFS_MUTANT(read_outlives_its_session)) continue;
-    if (got && got->size() < length && fills == FillsPages::yes)
-      state.kernel.files().note_short_read(file->id(), offset + got->size());
     if (got) co_return got;
     const Error error = got.error();
     if (!co_await state.session.may_try_again(began, error)) co_return got;
   }
-}
-
-}  // namespace
-
-Task<Result<ReadResult>> FileSystem::read(HandleId handle, u64 offset, u64 length) {
-  return read_with_retries(*state_, handle, offset, length, FillsPages::yes);
-}
-
-Task<Result<ReadResult>> FileSystem::read_past_cache(HandleId handle, u64 offset, u64 length) {
-  return read_with_retries(*state_, handle, offset, length, FillsPages::no);
 }
 
 }  // namespace claudefs::client

@@ -8,9 +8,9 @@ bool FileSystem::is_recovering() const { return state_->recovery.is_under_way();
 bool FileSystem::is_refused() const { return state_->session.refusal().has_value(); }
 
 // On the file system's scope, because its caller may end first.
-Task<void> FileSystem::recover(std::vector<InodeId> kernel_has) {
+Task<void> FileSystem::recover() {
   const auto done = std::make_shared<runtime::Event>(state_->env.executor());
-  state_->scope.spawn(runtime::set_after(state_->recovery.run(std::move(kernel_has)), done));
+  state_->scope.spawn(runtime::set_after(state_->recovery.run(), done));
   co_await done->wait();
 }
 

@@ -12,7 +12,6 @@ Task<Result<void>> FileSystem::release(HandleId handle) {
   if (holds_share(state, handle)) co_await release_share(state, handle);
   Handle* const found = co_await state.files.find_handle(handle);
   const FilePtr file = found->file;
-  const bool is_writer = found->flags.write;
   state.purge_guard.begin_close(file->id());
   found->unlocking.insert(found->lock_owners.begin(), found->lock_owners.end());
   co_await release_locks(&state.session, file, take_lock_owners(handle, *found));
@@ -24,8 +23,6 @@ Task<Result<void>> FileSystem::release(HandleId handle) {
   if (file->handles == 1 && file->quota.may_be_there) co_await state.write_back.release_quota(file);
   Result<void> failure = state.files.take_failure(handle);
   state.files.remove_handle(handle);
-  if (is_writer && file->writers == 0) state.kernel.files().last_writer_closed(file->id());
-  if (file->handles == 0) state.kernel.files().last_closed(file->id());
   state.purge_guard.end_close(file->id());
   co_return failure;
 }

@@ -44,8 +44,6 @@ Task<Result<void>> FileSystem::rename(RenameRequest request) {
     state_->leases.now_unknown(old_place.place, request.old_name);
     state_->leases.now_unknown(new_place.place, request.new_name);
   };
-  const runtime::Instant old_trusted = state_->kernel.name_given_until(request.old_parent, request.old_name);
-  const runtime::Instant new_trusted = state_->kernel.name_given_until(request.new_parent, request.new_name);
   for (int attempt = 1;; ++attempt) {
     old_place = state_->names.aim(request.old_parent, request.old_name);
     new_place = state_->names.aim(request.new_parent, request.new_name);
@@ -71,9 +69,7 @@ Task<Result<void>> FileSystem::rename(RenameRequest request) {
   unknown();
   if (request.mode != meta::RenameMode::exchange)
     state_->leases.now_named(new_place.place, request.new_name, reply.moved);
-  state_->kernel.moved(state_->leases, request.new_parent, request.new_name, old_trusted);
-  if (request.mode == meta::RenameMode::exchange)
-    state_->kernel.moved(state_->leases, request.old_parent, request.old_name, new_trusted);
+  state_->cache->on_rename(request);
   state_->leases.touched(reply.moved);
   InodeId other = reply.replaced;
   if (request.mode == meta::RenameMode::exchange)

@@ -100,7 +100,7 @@ Task<Result<Inode>> FileSystem::resolve(std::string path, Caller caller) {
         const bool has_come = is_as_guessed && guesses.last;
         const Inode& last = has_come ? guesses.last->inode : next;
         if (last.type == FileType::none || is_split(last) ||
-            state.kernel.asked_since(last.id, guesses.started))
+            state.queries.asked_since(last.id, guesses.started))
           co_return co_await get_attributes(last.id).result();
         co_return state.files.learn(guesses.started, last);
       }

@@ -24,41 +24,10 @@ meta::SetAttributes operation_of(InodeId inode, const AttributeChange& change) {
   return set;
 }
 
-// The five functions below concern the truncation by which Linux undoes a failed write:
-// docs/architecture/kernel.md#failed-writes. It asks for the size that it has cached.
-bool may_be_rollback(State& state, InodeId file, const AttributeChange& change) {
-  return change.size && change.after_failed_write && !CFS_MUTANT(client_obeys_rollback) &&
-         *change.size >= std::min(change.after_failed_write->at_least, state.kernel.files().min_size(file));
-}
-
-bool may_be_unannounced_rollback(State& state, InodeId file, const AttributeChange& change) {
-  return change.is_direct && change.size && change.size == state.kernel.files().last_size(file) &&
-         !CFS_MUTANT(client_obeys_rollback);
-}
-
-// Afterwards the same truncation cannot be a rollback. With pages, that is left to the next fstat: their
-// invalidation may wait for a write-back, which waits for the truncation.
-Task<void> raise_kernel_size(State& state, InodeId inode) {
-  KernelFiles& kernel = state.kernel.files();
-  if (kernel.may_have_pages(inode)) co_return;
-  const KernelFiles::Lock lock = co_await kernel.lock(inode);
-  const FilePtr file = state.files.find(inode);
-  if (file != nullptr && !kernel.may_have_pages(inode))
-    (void)co_await kernel.update(inode, state.files.visible(*file).size, false);
-}
-
-bool removes_only_failed_write(const State& state, InodeId file, const KernelSize& kernel) {
-  return kernel.current_under != 0 && state.leases.write_since(file) == kernel.current_under;
-}
-
-Error refused_rollback() {
-  return {Errc::busy, "Linux may be undoing a failed write, which would remove another mount's bytes"};
-}
-
 Task<Result<Inode>> apply(State& state, InodeId inode, AttributeChange change) {
   const FilePtr file = state.files.find(inode);
   const u64 before =
-      file != nullptr ? file->attributes.data_version : state.files.pages().of(inode).value_or(0);
+      file != nullptr ? file->attributes.data_version : state.files.seen().of(inode).value_or(0);
   meta::SetAttributes set = operation_of(inode, change);
   set.caller = state.session.known_as(std::move(set.caller));
   if (const auto handle = state.files.handles().find(change.handle); handle != state.files.handles().end())
@@ -69,12 +38,6 @@ Task<Result<Inode>> apply(State& state, InodeId inode, AttributeChange change) {
     const OwnChanges own(state.leases, state.names.fragments(), inode);
     StoreAgain buffered{.call = change.call};
     if (change.size) buffered.precondition = state.files.may_change(change.handle);
-    if (change.after_failed_write)  // the session may expire before the shard has it
-      buffered.precondition = [&state, inode, kernel = *change.after_failed_write,
-                               next = std::move(buffered.precondition)]() -> Result<void> {
-        if (!removes_only_failed_write(state, inode, kernel)) return fail(refused_rollback());
-        return next ? next() : Result<void>();
-      };
     if (file != nullptr && change.size && !file->dirty.empty()) {  // a replay must not bring the rest back
       const u64 after = before + (*change.size != file->attributes.size ? 1 : 0);
       file->write_back.request = {.data_version = after, .truncated_to = change.size};
@@ -91,7 +54,6 @@ Task<Result<Inode>> apply(State& state, InodeId inode, AttributeChange change) {
 // Changes an open file, in order with its write-backs.
 Task<Result<Inode>> apply_to_open(State& state, FilePtr file, AttributeChange change) {
   const LeaseCache::Use use = co_await state.write_leases.get(file->id());
-  if (change.after_failed_write && !use.is_held()) co_return fail(refused_rollback());
   auto lock = co_await state.write_back.lock_for_change(file);
   // Write back first if the change would affect bytes that were written before it:
   // - a later write-back would replace the modification time that is set now;
@@ -169,20 +131,6 @@ Task<Result<Inode>> FileSystem::set_attributes(InodeId inode, AttributeChange ch
   const auto timer = co_await state_->gate.admit();
   if (change.size && *change.size > meta::kFileSizeMax)
     co_return fail(Errc::file_too_big, "beyond the largest file");
-  if (!may_be_rollback(*state_, inode, change)) change.after_failed_write.reset();
-  const bool has_failed = change.after_failed_write.has_value();
-  if (!has_failed && may_be_unannounced_rollback(*state_, inode, change))
-    change.after_failed_write = kernel_size(inode);
-  if (change.after_failed_write && !removes_only_failed_write(*state_, inode, *change.after_failed_write)) {
-    // Parts of the write may have succeeded, which Linux does not count.
-    state_->kernel.files().note_short_read(inode, *change.size);
-    changed_past_kernel(inode);
-    Inode now = co_await get_attributes(inode);
-    if (now.size == *change.size) co_return std::move(now);
-    if (now.size > *change.size) co_await raise_kernel_size(*state_, inode);
-    if (now.size > *change.size || has_failed) co_return fail(refused_rollback());
-    change.after_failed_write.reset();
-  }
   if (change.size) co_await check_write_share(*state_, inode, change.handle);
   const Promises::Change alone = co_await state_->promises.change(inode);
   if (change.accessed_now) change.accessed = state_->session.stamp();
@@ -195,11 +143,6 @@ Task<Result<Inode>> FileSystem::set_attributes(InodeId inode, AttributeChange ch
   Inode changed = co_await apply(*state_, inode, std::move(change));
   if (is_split(changed)) co_return co_await get_attributes(inode);
   co_return std::move(changed);
-}
-
-KernelSize FileSystem::kernel_size(InodeId file) const {
-  const KernelFiles& kernel = state_->kernel.files();
-  return {kernel.min_size(file), kernel.has_size(file) ? state_->leases.write_since(file) : 0};
 }
 
 Task<Result<std::optional<Inode>>> FileSystem::commit_attributes(InodeId inode) {

@@ -22,7 +22,7 @@ Task<Result<net::Reply>> State::on_write_through(net::Request request) {
   } else if (!CFS_MUTANT(snapshot_without_flush)) {
     co_await recalls.check_answering();
     // The next process would not know of it. The leader asks again.
-    if (kernel.is_paused()) co_return fail(Errc::unavailable, "the mount goes to another process");
+    if (is_handing_over) co_return fail(Errc::unavailable, "the mount goes to another process");
     if (!CFS_MUTANT(snapshot_keeps_buffering)) session.write_through().begin(asked.ref);
     lender.end_write_loans();
     const auto done = std::make_shared<runtime::Promised<Result<void>>>(env.executor());

@@ -5,6 +5,7 @@
 
 #include "access/fuse/detail/context.h"
 #include "client/loans.h"
+#include "access/fuse/detail/newer.h"
 
 namespace claudefs::access::fuse::detail {
 namespace {
@@ -45,33 +46,36 @@ runtime::Duration give_name(const Context& context, InodeId parent, const std::s
   const bool is_directory = inode.type == client::FileType::directory;
   if (is_directory && !context.name_trust.directories) return runtime::Duration(0);
   if (!context.renamed.may_cache_name(is_directory)) return context.options.entry_valid;
-  return std::max(context.options.entry_valid, context.fs.give_name(parent, name, inode.id));
-}
-
-runtime::Duration attributes_timeout(const Context& context, const Shown& shown) {
-  const client::Inode& inode = shown.inode;
-  if (!shown.may_cache || context.fs.kernel_lags(inode) || context.fs.kernel_has_earlier_writes(inode.id) ||
-      context.moved.must_be_asked_for(inode) || context.renamed.guards(inode.id))
-    return runtime::Duration(0);
-  // A recall of cached attributes would void the replies that carry new permissions.
-  if (context.owners.is_changing(inode) || context.fs.kernel_may_have_old_permissions(inode.id))
-    return runtime::Duration(0);
-  if (client::is_estimate(inode)) return context.options.attributes_valid;
-  return std::max(context.options.attributes_valid, context.fs.give_attributes(inode.id));
+  return std::max(context.options.entry_valid, context.kernel.names().give(parent, name, inode.id));
 }
 
 // How long the kernel may keep the attributes.
 runtime::Duration give_attributes(const Context& context, const Shown& shown) {
-  const runtime::Duration timeout = attributes_timeout(context, shown);
-  if (timeout <= runtime::Duration(0)) context.fs.give_uncached_attributes(shown.inode.id);
-  return timeout;
+  const client::Inode& inode = shown.inode;
+  if (!shown.may_cache || context.kernel.lags(inode) || context.moved.must_be_asked_for(inode) ||
+      context.renamed.guards(inode.id))
+    return runtime::Duration(0);
+  if (client::is_estimate(inode)) return context.options.attributes_valid;
+  return std::max(context.options.attributes_valid, context.kernel.give_attributes(inode));
 }
 
-client::SizeReply size_reply(const Context& context, const Request& request, InodeId inode) {
-  if (context.lookups.count_of(inode) == 0) return client::SizeReply::first;
+SizeReply size_reply(const Context& context, const Request& request, InodeId inode) {
+  if (context.kernel.lookups_of(inode) == 0) return SizeReply::first;
   const u32 opcode = request.opcode();
-  const bool changes = opcode == FUSE_SETATTR || opcode == FUSE_LINK || opcode == FUSE_CREATE;
-  return changes ? client::SizeReply::unconditional : client::SizeReply::if_newest;
+  if (opcode == FUSE_SETATTR) return SizeReply::locked;
+  return opcode == FUSE_LINK || opcode == FUSE_CREATE ? SizeReply::unconditional : SizeReply::if_newest;
+}
+
+void record_attributes(Context& context, const Request& request, const Reply::Attributes& given) {
+  const runtime::Instant now = context.env.now();
+  const bool is_setattr = request.opcode() == FUSE_SETATTR;
+  const bool sets_permissions =
+      is_setattr && (request.as<fuse_setattr_in>().valid & (FATTR_MODE | FATTR_UID | FATTR_GID)) != 0;
+  KernelInode& known = context.kernel.row(given.inode);
+  known.flags = given.flags;
+  known.flags_until = known.lookups != 0 ? now + context.options.attributes_valid : runtime::Instant{};
+  known.permissions.on_reply(given.ownership, sets_permissions, request.header.pid, now);
+  if (is_setattr) known.permissions.on_inode_locked();
 }
 
 }  // namespace
@@ -96,10 +100,22 @@ fuse_attr attributes_of(const client::Inode& inode) {
   return out;
 }
 
-Task<Shown> update_kernel(Context& context, client::Inode inode, client::AttributesFor purpose,
-                          runtime::Instant arrived) {
-  const client::AttributeRequest request{arrived, context.owners.find(inode.id)};
-  std::optional<client::Inode> newer = co_await context.fs.update_kernel(inode, purpose, request);
+// A direct descriptor of a kernel without the flag cannot be mapped.
+bool opens_direct(const Context& context, u32 flags, bool is_being_written) {
+  const SessionOptions& options = context.options;
+  const u32 mode = flags & O_ACCMODE;
+  if (options.kernel_writeback || (flags & kRunFlag) != 0) return false;
+  if (mode == O_WRONLY) return options.shared || (flags & O_APPEND) != 0;
+  if (!context.maps_direct_descriptors || !options.shared) return false;
+  const PageCache use = options.page_cache ? options.page_cache() : PageCache::readers;
+  // With O_DIRECT, a cached descriptor sends the parts of a large read together.
+  if (mode == O_RDONLY)
+    return (flags & O_DIRECT) == 0 && (use == PageCache::mappings || (use == PageCache::readers && is_being_written));
+  return use != PageCache::all || (flags & O_DIRECT) != 0;
+}
+
+Task<Shown> update_kernel(Context& context, client::Inode inode, AttributesFor purpose) {
+  std::optional<client::Inode> newer = co_await context.kernel.before_reply(inode, purpose);
   co_return newer ? Shown(std::move(*newer), false) : Shown(std::move(inode));
 }
 
@@ -166,7 +182,7 @@ Reply entry_reply(const Context& context, InodeId parent, const std::string& nam
 
 std::optional<Reply> absent_reply(const Context& context, InodeId parent, const std::string& name) {
   if (!context.name_trust.absent) return std::nullopt;
-  const runtime::Duration trusted = context.fs.give_name(parent, name, InodeId{});
+  const runtime::Duration trusted = context.kernel.names().give(parent, name, InodeId{});
   if (trusted <= runtime::Duration(0)) return std::nullopt;
   const Validity entry = validity_of(trusted);
   fuse_entry_out out{};
@@ -191,22 +207,21 @@ void record_reply(Context& context, const Request& request, const Reply& reply) 
   const u32 thread = request.header.pid;
   for (const Reply::Attributes& each : reply.attributes)
     if (each.file_size)
-      context.fs.give_size(each.inode, *each.file_size, size_reply(context, request, each.inode));
-  for (const InodeId inode : reply.looked_up) context.lookups.add(inode);
+      context.kernel.give_size(each.inode, *each.file_size, size_reply(context, request, each.inode));
+  for (const InodeId inode : reply.looked_up) context.kernel.add_lookups(inode);
   for (const auto& [directory, place] : reply.directories) context.places.note(directory, place);
   for (const client::Inode& directory : reply.told) {
-    if (context.lookups.count_of(directory.id) != 0) context.held.note(directory);
+    if (context.kernel.lookups_of(directory.id) != 0)
+      context.kernel.row(directory.id).directory = std::make_unique<DirectoryTimes>(
+          directory.accessed, directory.modified, directory.changed, directory.born);
     context.rename_races.attributes_sent(directory.id);
   }
-  for (const auto& [inode, flags, ownership, size] : reply.attributes) {
-    context.lookups.note_flags(inode, flags, now + context.options.attributes_valid);
-    context.owners.set(inode, ownership, thread);
-    if (request.opcode() == FUSE_SETATTR || request.opcode() == FUSE_LINK)
-      context.fs.give_unconditional_attributes(inode);
-  }
-  if (request.opcode() == FUSE_SETATTR) context.owners.settle(request.node());
+  for (const Reply::Attributes& each : reply.attributes) record_attributes(context, request, each);
   for (const Reply::Name& name : reply.names) {
-    context.lookups.note_name(name.inode, hash_of(name.place));
+    KernelInode& known = context.kernel.row(name.inode);
+    const u64 hash = hash_of(name.place);
+    known.has_several_names |= known.name_hash != 0 && known.name_hash != hash;
+    known.name_hash = hash;
     if (name.is_directory) context.dentries.forget(name.inode);  // a directory has only one dentry
     // Thread 0 stands for many, so its last lookup does not tell which names they are using.
     const bool is_cached = name.valid > runtime::Duration(0) || thread == 0;
@@ -217,13 +232,11 @@ void record_reply(Context& context, const Request& request, const Reply& reply) 
 
 void forget_lookups(Context& context, InodeId inode, u64 count) {
   context.fs.lending().end_loan(inode);  // its last lookups count too
-  if (!context.lookups.forget(inode, count)) return;
+  if (!context.kernel.forget_lookups(inode, count)) return;
   context.places.forget(inode);
   context.dentries.forget(inode);
   context.rename_races.forget(inode);
-  context.owners.forget(inode);
   context.moved.forget(inode);
-  context.held.forget(inode);
   if (context.passthrough) context.passthrough->forget(inode);
   context.fs.forget(inode);
 }

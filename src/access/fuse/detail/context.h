@@ -5,10 +5,9 @@
 
 #include "access/fuse/detail/caller_cache.h"
 #include "access/fuse/detail/direct_appends.h"
-#include "access/fuse/detail/directory_places.h"
-#include "access/fuse/detail/failed_writes.h"
-#include "access/fuse/detail/held_directories.h"
-#include "access/fuse/detail/lookup_table.h"
+#include "access/fuse/kernel/directory_places.h"
+#include "access/fuse/detail/rollbacks.h"
+#include "access/fuse/kernel/cache.h"
 #include "access/fuse/detail/moved_directories.h"
 #include "access/fuse/detail/name_trust.h"
 #include "access/fuse/detail/passthrough/open_modes.h"
@@ -27,10 +26,9 @@ struct Context {
   runtime::Env& env;
   client::FileSystem& fs;
   SessionOptions options;
-  LookupTable lookups;
+  KernelCache& kernel;
   CallerCache callers;
   DirectoryPlaces places;
-  HeldDirectories held;
   // The kernel gives the root of every mount the number 1.
   InodeId inode_of(u64 node) const {
     if (node == FUSE_ROOT_ID) return fs.volume().root;
@@ -43,19 +41,28 @@ struct Context {
   // Requests that wait for a lock, by their number. An interrupt ends the wait.
   std::map<u64, class LockRequest*> lock_waits;
   NameTrust name_trust{};
-  u32 kernel_minor = 0;  // the version of the protocol that the kernel has offered
+  bool maps_direct_descriptors = false;  // as agreed with the kernel
   DirectAppends direct_appends{env};
-  FailedWrites failed_writes{fs, options.records.get()};
+  Rollbacks rollbacks{fs.caching(), kernel, options.records.get()};
   MovedDirectories moved{env, options, places};
   DentryTable dentries{};
   RenameRaces rename_races{env, dentries, options.kernel_checks_permissions};
   RenamedDentries renamed{env, fs, dentries, places};
-  CachedOwners owners{env};
+  // KernelInode::voidings when a thread's request was refused with ESTALE for new permissions.
+  std::map<std::pair<InodeId, u32>, u32> permission_retries{};
   std::unique_ptr<OpenModes> passthrough{};  // null unless it was requested
   // The kernel holds the directory, and perhaps not in `parent`.
   bool may_be_elsewhere(InodeId directory, InodeId parent) const {
     const std::optional<Place> known = places.of(directory);
-    return known ? known->parent != parent : lookups.count_of(directory) != 0;
+    return known ? known->parent != parent : kernel.lookups_of(directory) != 0;
+  }
+  std::optional<Ownership> ownership_of(InodeId inode) const {
+    const KernelInode* const known = kernel.find(inode);
+    return known != nullptr ? known->permissions.last_given() : std::nullopt;
+  }
+  bool doubts_permissions(InodeId inode) const {
+    const KernelInode* const known = kernel.find(inode);
+    return known != nullptr && known->permissions.are_in_doubt();
   }
 };
 class LockRequest final : public client::LockWait {
@@ -96,9 +103,10 @@ struct Shown {
   client::Inode inode;
   bool may_cache;
 };
-// For an inode that the kernel may have: FileSystem::update_kernel.
-Task<Shown> update_kernel(Context& context, client::Inode inode, client::AttributesFor purpose,
-                          runtime::Instant arrived = runtime::Instant::never());
+// For an inode that the kernel may have: KernelCache::before_reply.
+Task<Shown> update_kernel(Context& context, client::Inode inode, AttributesFor purpose);
+// Whether an open with these flags of open(2) gets FOPEN_DIRECT_IO.
+bool opens_direct(const Context& context, u32 flags, bool is_being_written);
 // Answers for the name in `parent`. `inode` may lack some of the attributes.
 fuse_entry_out entry_of(const Context& context, InodeId parent, const std::string& name, const Shown& shown);
 fuse_attr_out attr_out_of(const Context& context, const Shown& shown);

@@ -47,8 +47,12 @@ bool is_created_by_root(const Request& request) {
   return request.substitute && request.substitute->uid != request.header.uid;
 }
 
-// The rights on a file's content for which the kernel has checked this request.
-meta::Access content_access_of(const Request& request) {
+// The rights on its inode for which the kernel has checked this request.
+meta::Access checked_access_of(const Request& request, const PermissionFacts& facts) {
+  if (facts.creates || facts.removes_names || request.opcode() == FUSE_LINK)
+    return meta::kMayWrite | meta::kMayExecute;
+  if (request.opcode() == FUSE_LOOKUP) return request.names[0] == "." || request.names[0] == ".." ? 0 : meta::kMayExecute;
+  if (request.opcode() == FUSE_OPENDIR) return meta::kMayRead;
   if (request.opcode() == FUSE_SETATTR)
     return (request.as<fuse_setattr_in>().valid & (FATTR_SIZE | FATTR_FH)) == FATTR_SIZE ? meta::kMayWrite
                                                                                          : 0;
@@ -78,7 +82,7 @@ class CheckedRequest {
   Task<Result<Reply>> run_in_sticky_directory();
   Task<Result<client::Caller>> sticky_substitute();
   Task<Result<void>> check_squashed_search();
-  Task<Result<void>> check_new_permissions();
+  Task<Result<int>> check_new_permissions(InodeId inode);
   Task<Result<client::Caller>> with_granting_groups();
   client::Caller privileged_caller(const Ownership& cached) const;
   Task<Result<bool>> can_skip_caller();
@@ -93,7 +97,7 @@ class CheckedRequest {
            (uid != kNoCallerId && context_.options.speaks_for && !context_.options.speaks_for(uid));
   }
   bool may_be_sticky(InodeId directory) const {
-    const std::optional<Ownership> cached = context_.owners.find(directory);
+    const std::optional<Ownership> cached = context_.ownership_of(directory);
     return !cached || (cached->mode & S_ISVTX) != 0;
   }
   // For a request with names, these are their directories, in the same order.
@@ -112,13 +116,15 @@ class CheckedRequest {
 
 Task<Result<Reply>> CheckedRequest::run() {
   if (!context_.options.kernel_checks_permissions) co_return co_await run_as_caller();
-  if (context_.fs.kernel_may_have_old_permissions(request_.node())) co_await check_new_permissions();
+  for (const InodeId inode : inodes())
+    if (const int error = context_.doubts_permissions(inode) ? co_await check_new_permissions(inode) : 0)
+      co_return Reply::with_error(error);
   if (is_squashed()) {
     co_await check_squashed_search();
     co_return co_await run_as(std::nullopt);
   }
   if (request_.opcode() == FUSE_OPENDIR) co_return co_await run_opendir();
-  if (const std::optional<Ownership> cached = context_.owners.find(request_.node());
+  if (const std::optional<Ownership> cached = context_.ownership_of(request_.node());
       cached && co_await can_skip_caller()) {
     Result<Reply> outcome = co_await run_as(privileged_caller(*cached)).result();
     if (!is_denied(outcome)) co_return outcome;
@@ -132,17 +138,33 @@ Task<Result<Reply>> CheckedRequest::run() {
   co_return co_await run_privileged(outcome.error());
 }
 
-// Linux checks with its old mode and owner if a notification for a reader has voided the reply with the new.
-Task<Result<void>> CheckedRequest::check_new_permissions() {
-  const meta::Access wanted = content_access_of(request_);
-  if (wanted == 0) co_return Result<void>();
+// Linux checks with its old mode and owner if it has ignored the reply with the new ones. Returns an errno.
+Task<Result<int>> CheckedRequest::check_new_permissions(InodeId inode) {
+  constexpr std::size_t kMaxRetries = 4096;
+  const meta::Access wanted = checked_access_of(request_, facts_);
+  if (wanted == 0) co_return 0;
+  const InodeAccess now = co_await read_inode_access(context_.fs, inode);
+  const unsigned for_all = wanted * 0111U;
+  if (!now.acl && (now.inode.mode & for_all) == for_all) co_return 0;
   const fuse_in_header& header = request_.header;
   const std::optional<ThreadIdentity> thread = context_.callers.identity_of(header.pid);
-  if (!thread || thread->has_capabilities) co_return Result<void>();
-  const InodeAccess file = co_await read_inode_access(context_.fs, request_.node());
+  if (!thread || thread->has_capabilities) co_return 0;
   (void)context_.callers.forget(header.pid, header.uid, header.gid);
-  if (file.allows(caller_of(context_, request_), wanted)) co_return Result<void>();
-  co_return fail(Errc::access_denied, "another mount has changed the file's permissions");
+  if (now.allows(caller_of(context_, request_), wanted)) co_return 0;
+  KernelInode* const known = context_.kernel.find(inode);
+  if (known == nullptr || !known->permissions.are_in_doubt()) co_return ESTALE;
+  // An ID mapping may give the caller rights that /proc does not show. Linux checks again after ESTALE, and
+  // that check is right unless something has voided a reply since.
+  const auto retry = context_.permission_retries.extract({inode, header.pid});
+  if (!retry) {
+    if (context_.permission_retries.size() >= kMaxRetries) context_.permission_retries.clear();
+    context_.permission_retries[{inode, header.pid}] = known->voidings;
+    co_return ESTALE;
+  }
+  if (retry.mapped() != known->voidings || known->is_updating || known->permissions.differ_from(Ownership::of(now.inode)))
+    co_return EACCES;
+  known->permissions.confirm();
+  co_return 0;
 }
 
 Task<Result<Reply>> CheckedRequest::run_as(std::optional<client::Caller> substitute) {
@@ -154,7 +176,7 @@ Task<Result<Reply>> CheckedRequest::run_as(std::optional<client::Caller> substit
 Task<Result<Reply>> CheckedRequest::run_as_caller() {
   std::optional<client::Caller> member;
   // The kernel has cleared the set-group-ID bit of a chmod if the caller may not set it.
-  const std::optional<Ownership> cached = context_.owners.find(request_.node());
+  const std::optional<Ownership> cached = context_.ownership_of(request_.node());
   if (facts_.sets_set_id && cached && context_.options.kernel_checks_permissions) {
     member = caller_of(context_, request_);
     member->groups.push_back(cached->gid);
@@ -285,7 +307,7 @@ Task<Result<bool>> CheckedRequest::can_skip_caller() {
   if (request_.header.uid != kNoCallerId || !may_act_as_root() || facts_.creates) co_return false;
   // The change feed and the audit log would name the substitute.
   if (context_.fs.mounted_volume().has_feed && request_.opcode() != FUSE_LOOKUP) co_return false;
-  const Ownership cached = context_.owners.find(request_.node()).value_or(Ownership());
+  const Ownership cached = context_.ownership_of(request_.node()).value_or(Ownership());
   if (facts_.sets_set_id || (facts_.may_clear_set_gid && (cached.mode & S_ISGID) != 0)) co_return false;
   if (facts_.removes_names)
     co_return std::ranges::none_of(inodes(), [this](InodeId directory) { return may_be_sticky(directory); });
@@ -295,7 +317,9 @@ Task<Result<bool>> CheckedRequest::can_skip_caller() {
 }
 
 bool CheckedRequest::may_predate_owner_change(InodeId inode) const {
-  const std::optional<u32> thread = context_.owners.change_seen_by(inode);
+  const KernelInode* const known = context_.kernel.find(inode);
+  const std::optional<u32> thread =
+      known != nullptr ? known->permissions.new_owner_seen_by(context_.env.now()) : std::nullopt;
   if (!thread) return false;
   // Threads outside our PID namespace all look alike. They pass only with changes that the previous owner
   // could have made just before the chown, to the same effect.
@@ -303,9 +327,9 @@ bool CheckedRequest::may_predate_owner_change(InodeId inode) const {
 }
 
 Task<Result<bool>> CheckedRequest::is_current(InodeId inode, bool owner_matters) {
-  const std::optional<Ownership> cached = context_.owners.find(inode);
+  const std::optional<Ownership> cached = context_.ownership_of(inode);
   if (owner_matters && may_predate_owner_change(inode)) {
-    context_.owners.settle(inode);
+    context_.kernel.row(inode).permissions.on_inode_locked();
     co_return false;
   }
   const client::Inode now = co_await context_.fs.get_attributes(inode);

@@ -10,14 +10,6 @@ namespace {
 // So long a request may take that is under way. Programs wait meanwhile.
 constexpr runtime::Duration kAnsweredWithin = 5s;
 constexpr runtime::Duration kDrainPoll = 1ms, kStuckAfter = 100ms;
-
-// Linux undoes a failed write with the size that it has, which a new process knows only once it has set it.
-// The arguments belong to the session. `recovered` is null unless the previous process has crashed.
-Task<void> set_kernel_size(client::FileSystem* fs, runtime::Event* recovered, InodeId file) {
-  if (recovered != nullptr) co_await recovered->wait();
-  const Result<client::Inode> now = co_await fs->get_attributes(file).result();
-  if (now) (void)co_await fs->update_kernel(*now, client::AttributesFor::read);
-}
 }  // namespace
 
 void Session::pass_on(Pending& pending) {
@@ -103,13 +95,14 @@ Task<Result<KernelState>> Session::hand_over() {
   }
   if (lends_) context_.fs.lending().settle();
   co_await context_.renamed.drain();
-  co_await catch_up();
   KernelState out;
+  co_await kernel_.hand_over(&out);
+  co_await catch_up();
   out.waiting = passed_on_;
   out.init = init_;
-  out.failed_writes = context_.failed_writes.writers();
+  out.maps_direct_descriptors = context_.maps_direct_descriptors;
+  out.rollback_hints = context_.rollbacks.hints();
   if (context_.passthrough) out.passthrough = context_.passthrough->state();
-  context_.lookups.for_each([&](InodeId inode, u64 count) { out.known.push_back({inode, count}); });
   for (const auto& [directory, place] : context_.places.all())
     out.directories.push_back({directory, place.parent, place.name});
   co_return out;
@@ -127,21 +120,18 @@ void Session::take_over(const KernelState& from) {
   init_ = from.init;
   Request init;
   init.fixed = from.init;
-  context_.name_trust = name_trust(init.as<fuse_init_in>(), context_.options.kernel_release);
-  context_.kernel_minor = init.as<fuse_init_in>().minor;
+  adopt_kernel(init.as<fuse_init_in>(), from.maps_direct_descriptors);
   stats_.allows_idmap = context_.options.allow_idmap;
   record_kernel(false);
-  for (const KernelState::Known& known : from.known) context_.lookups.restore(known.inode, known.count);
+  kernel_.take_over(from);
   for (const KernelState::Directory& each : from.directories)
     context_.places.note(each.inode, {each.parent, each.name});
-  for (const KernelState::Writer& writer : from.failed_writes) context_.failed_writes.restore(writer);
+  for (const KernelState::RollbackHint& hint : from.rollback_hints) context_.rollbacks.add(hint);
   if (context_.passthrough) {
     context_.passthrough->take_over(from.passthrough);
     context_.passthrough->start(init.as<fuse_init_in>());
   }
   for (const Buffer& packet : from.waiting) take(packet);
-  for (const KernelState::Writer& writer : from.failed_writes)
-    scope_.spawn(set_kernel_size(&context_.fs, is_recovering_ ? &recovered_ : nullptr, writer.inode));
 }
 
 }  // namespace claudefs::access::fuse::detail

@@ -68,7 +68,7 @@ std::optional<LentAnswer> LentRequests::answer_at_once(const Request& request, c
       if (!found) break;
       LentAnswer answer =
           lent_answer(request, entry_of(found->inode.id.value, found->inode,
-                                        std::max(found->name_valid, access_->entry_valid),
+                                        std::max(std::min(found->name_valid, kMaxNameTimeout), access_->entry_valid),
                                         std::max(found->attributes_valid, access_->attributes_valid)));
       answer.node = found->inode.id.value;
       return answer;

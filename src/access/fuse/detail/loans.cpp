@@ -1,4 +1,6 @@
 // What the session lends to the further reactors, and its books of what they have answered.
+#include <fcntl.h>
+
 #include "access/fuse/detail/sample.h"
 #include "access/fuse/detail/session.h"
 #include "access/fuse/detail/spread_device.h"
@@ -26,16 +28,30 @@ bool Session::allows_loans() const {
          !(traces_all && traces_all());
 }
 
-bool Session::kernel_has(InodeId inode) const { return context_.lookups.count_of(inode) != 0; }
+bool Session::knows(InodeId inode) const { return kernel_.lookups_of(inode) != 0; }
+
+// Lanes open only cached descriptors.
+bool Session::may_lend_file(const client::Inode& inode, bool is_being_written) const {
+  return !opens_direct(context_, O_RDONLY, is_being_written) && kernel_.may_lend(inode);
+}
+
+bool Session::may_lend_for_writing(client::HandleId handle, InodeId inode) const {
+  return kernel_.may_lend_for_writing(handle, inode);
+}
+
+bool Session::may_lend_names(InodeId directory, InodeId place) const {
+  return !kernel_.names().is_contended(place) && !context_.doubts_permissions(directory);
+}
 
 // A lookup of the name must not be the second one of a rename that another mount has done: RenameRaces.
 bool Session::may_lend_name(InodeId parent, const std::string& name, InodeId inode) const {
   if (name == meta::kSnapshotsDirectory) return false;
-  if (!kernel_has(inode)) return true;
+  if (!knows(inode)) return true;
   const Place place{parent, name};
   const std::vector<Place> cached = context_.dentries.places_of(inode);
   if (std::ranges::any_of(cached, [&](const Place& other) { return other != place; })) return false;
-  return context_.lookups.had_only_name(inode, hash_of(place)) ||
+  const KernelInode& known = *kernel_.find(inode);
+  return (known.name_hash == hash_of(place) && !known.has_several_names) ||
          !context_.rename_races.may_hold_elsewhere(inode, place);
 }
 
@@ -66,6 +82,8 @@ void Session::lend_after(const Request& request, const Reply& reply) {
 void Session::on_use(const client::LoanUse& use) {
   ++stats_.requests;
   ++stats_.lent;
+  kernel_.on_use(use);
+  if (use.is_write) context_.rollbacks.note_lent_request(use.inode, use.by.thread);
   Request request;
   request.header = {.opcode = use.by.operation, .uid = use.by.uid, .pid = use.by.thread};
   request.inode = use.name != nullptr ? use.parent : use.inode;
@@ -80,7 +98,7 @@ void Session::on_use(const client::LoanUse& use) {
     context_.places.vacate(place);
     reply.looked_up.push_back(use.inode);
     reply.names.push_back(
-        {std::move(place), use.inode, std::max(use.name_valid, context_.options.entry_valid)});
+        {std::move(place), use.inode, std::max(std::min(use.name_valid, kMaxNameTimeout), context_.options.entry_valid)});
   }
   record_reply(context_, request, reply);
 

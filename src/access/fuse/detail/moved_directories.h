@@ -11,7 +11,7 @@
 #include <optional>
 #include <set>
 
-#include "access/fuse/detail/directory_places.h"
+#include "access/fuse/kernel/directory_places.h"
 #include "access/fuse/detail/request.h"
 #include "access/fuse/session.h"
 

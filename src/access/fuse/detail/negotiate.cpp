@@ -6,6 +6,7 @@
 #include <cstring>
 
 #include "access/fuse/detail/newer.h"
+#include "access/fuse/kernel/notifier.h"
 
 namespace claudefs::access::fuse::detail {
 namespace {
@@ -27,6 +28,12 @@ u64 wanted(const SessionOptions& options) {
 
 }  // namespace
 
+bool allows_direct_mmap(const Buffer& init) {
+  fuse_init_in in{};
+  std::memcpy(&in, init.data(), std::min(init.size(), sizeof in));
+  return (in.flags & kInitExtended) != 0 && (in.flags2 & kDirectIoAllowMmap) != 0;
+}
+
 Result<fuse_init_out> negotiate(const fuse_init_in& in, const SessionOptions& options) {
   fuse_init_out out{};
   out.major = FUSE_KERNEL_VERSION;
@@ -38,7 +45,7 @@ Result<fuse_init_out> negotiate(const fuse_init_in& in, const SessionOptions& op
                                                  in.major, in.minor, kMinorLeast));
   const u64 offered = in.flags;
   out.flags = static_cast<u32>(offered & wanted(options));
-  const u32 wanted2 = (options.allow_idmap ? kAllowIdmap : 0) |
+  const u32 wanted2 = kDirectIoAllowMmap | (options.allow_idmap ? kAllowIdmap : 0) |
                       (in.minor >= kMinorOfSyncfs ? kHasSyncfs : 0) |
                       (options.passthrough.files != nullptr ? kPassthrough : 0);
   if ((in.flags & kInitExtended) != 0) out.flags2 = in.flags2 & wanted2;
@@ -47,7 +54,7 @@ Result<fuse_init_out> negotiate(const fuse_init_in& in, const SessionOptions& op
   const u32 stack_depth = (out.flags2 & kPassthrough) != 0 ? 1 : 0;
   std::memcpy(reinterpret_cast<char*>(&out) + kMaxStackDepthOffset, &stack_depth, sizeof stack_depth);
   out.max_readahead = std::max(in.max_readahead, options.io_bytes_max);  // the mount may raise it
-  out.max_background = 128;
+  out.max_background = kMaxBackgroundRequests;
   out.congestion_threshold = 96;
   out.max_write = options.io_bytes_max;
   out.max_pages = static_cast<u16>((options.io_bytes_max + options.page_bytes - 1) / options.page_bytes);

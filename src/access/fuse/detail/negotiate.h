@@ -8,5 +8,7 @@ namespace claudefs::access::fuse::detail {
 
 // Errors: wrong_version if the kernel is too old (before 7.28, Linux 4.20).
 Result<fuse_init_out> negotiate(const fuse_init_in& in, const SessionOptions& options);
+// What negotiate() agrees to, for the fixed part of the kernel's INIT.
+bool allows_direct_mmap(const Buffer& init);
 
 }  // namespace claudefs::access::fuse::detail

@@ -22,8 +22,7 @@ inline constexpr u32 kAllowIdmap = 1u << 8;  // FUSE_ALLOW_IDMAP, 7.41 (Linux 6.
 inline constexpr u32 kNoCallerId = ~u32{0};
 inline constexpr u32 kHasSyncfs = 1u << 12;  // FUSE_HAS_SYNCFS, in flags2
 inline constexpr u32 kMinorOfSyncfs = 47;
-// Since Linux 6.6, a write past the pages first writes back what a memory map has changed there.
-inline constexpr u32 kMinorOfOrderedWrites = 39;
+inline constexpr u32 kDirectIoAllowMmap = 1u << 4;  // FUSE_DIRECT_IO_ALLOW_MMAP, 7.39 (Linux 6.6), in flags2
 // In the flags of OPEN: the file will be executed (the kernel's __FMODE_EXEC).
 inline constexpr u32 kRunFlag = 040;
 inline constexpr u32 kPassthrough = 1u << 5;             // FUSE_PASSTHROUGH, 7.40 (Linux 6.9), in flags2

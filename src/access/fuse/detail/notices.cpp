@@ -67,7 +67,7 @@ Task<void> Session::drop_attributes(InodeId inode) {
   for (;;) {
     const bool is_unknown =
         !co_await kernel_drops_attributes(inode) && !CFS_MUTANT(fuse_notice_before_answer);
-    if (!is_unknown || context_.lookups.count_of(inode) == 0 || ended_ || env_.now() >= until) co_return;
+    if (!is_unknown || kernel_.lookups_of(inode) == 0 || ended_ || env_.now() >= until) co_return;
     co_await env_.executor().sleep(kTellAgain);
   }
 }
@@ -86,14 +86,14 @@ Task<void> Session::finish_on_retired_node(const Request& request, Reply& reply)
   if ((opcode == FUSE_GETATTR || opcode == FUSE_SETATTR || opcode == kStatx) && !reply.pieces.empty())
     std::memset(reply.pieces.front().data(), 0, offsetof(fuse_attr_out, dummy));  // the timeout
   const bool writes = opcode == FUSE_WRITE || opcode == FUSE_FALLOCATE || opcode == FUSE_SETATTR;
-  if (writes) context_.fs.changed_past_kernel(request.node());
+  if (writes) kernel_.note_hidden_change(request.node());
   if (writes || opcode == FUSE_SETXATTR || opcode == FUSE_REMOVEXATTR || opcode == FUSE_OPEN ||
       opcode == FUSE_FLUSH)
     co_await drop_node_attributes(context_.node_of(request.node()));
 }
 
 // This notice needs no lock that a request may hold, so it can be sent at once, beside the answers.
-void Session::forget_attributes(InodeId inode) {
+void Session::invalidate_attributes(InodeId inode) {
   if (!ended_) scope_.spawn(drop_attributes(inode));
 }
 
@@ -101,9 +101,7 @@ Task<void> Session::catch_up() {
   if (spread_ != nullptr) co_await spread_->catch_up();
 }
 
-Task<void> Session::forget_content(InodeId inode) { return forget_range(inode, 0, 0); }
-
-Task<void> Session::forget_range(InodeId inode, u64 offset, u64 length) {
+Task<void> Session::invalidate_pages(InodeId inode, u64 offset, u64 length) {
   if (ended_) co_return;
   const u64 node = context_.node_of(inode);
   co_await notify_pages(node, inode_notice(node, static_cast<i64>(offset), static_cast<i64>(length)));
@@ -111,7 +109,7 @@ Task<void> Session::forget_range(InodeId inode, u64 offset, u64 length) {
 
 // Only a store sets the size unconditionally, and Linux does that before it copies the data. The copy is made
 // to fail, since a stored byte could overwrite a concurrent write's page: docs/decisions/0090-kernel-size.md.
-Task<void> Session::extend(InodeId inode, u64 size) {
+Task<void> Session::raise_size(InodeId inode, u64 size) {
   if (ended_) co_return;
   CFS_CHECK(size != 0);
   const fuse_notify_store_out out{.nodeid = context_.node_of(inode), .offset = size - 1, .size = 1};
@@ -131,7 +129,7 @@ Task<void> Session::drop_name(Place place, u32 flags) {
 }
 
 // Makes the kernel ask for the name again. Older kernels drop the name.
-Task<void> Session::forget_name(InodeId parent, std::string name) {
+Task<void> Session::invalidate_name(InodeId parent, std::string name) {
   const Place place{parent, std::move(name)};
   const RenamedDentries::MovePtr move = context_.renamed.begin_invalidation(place);
   co_await drop_name(place, FUSE_EXPIRE_ONLY);

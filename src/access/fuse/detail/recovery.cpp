@@ -17,8 +17,8 @@ using client::RecordStore;
 
 struct SavedKernel {
   Buffer init;
-  bool over_uring = false, allows_idmap = false;
-  static auto fields(auto& self) { return field_list(self.init, self.over_uring, self.allows_idmap); }
+  bool over_uring = false, allows_idmap = false, maps_direct_descriptors = false;
+  static auto fields(auto& self) { return field_list(self.init, self.over_uring, self.allows_idmap, self.maps_direct_descriptors); }
 };
 
 struct SavedSuspect {
@@ -51,7 +51,7 @@ void Session::record_kernel(bool over_uring) {
   stats_.can_resend = (offered.flags & kInitExtended) != 0 && (offered.flags2 & kHasResend) != 0;
   if (RecordStore* const records = context_.options.records.get())
     kernel_record_ =
-        records->put(RecordKind::kernel, wire::encode(SavedKernel{init_, over_uring, stats_.allows_idmap}));
+        records->put(RecordKind::kernel, wire::encode(SavedKernel{init_, over_uring, stats_.allows_idmap, context_.maps_direct_descriptors}));
 }
 
 Task<void> Session::recover() {
@@ -60,17 +60,14 @@ Task<void> Session::recover() {
   bool allows_idmap = false;
   for (const RecordStore::Found& found : records.take(RecordKind::kernel)) {
     state.init = saved_in<SavedKernel>(found).init;
+    state.maps_direct_descriptors = saved_in<SavedKernel>(found).maps_direct_descriptors;
     allows_idmap = saved_in<SavedKernel>(found).allows_idmap;
   }
-  // The kernel forgets an inode with its whole count, so any count that is too low will do.
-  std::vector<InodeId> known;
-  for (const RecordStore::Found& found : records.take(RecordKind::known_inode))
-    known.emplace_back(found.number());
-  for (const InodeId inode : known) state.known.push_back({inode, 1});
+  KernelCache::load(records, state);
   for (const RecordStore::Found& found : records.take(RecordKind::directory_place))
     state.directories.push_back(saved_in<KernelState::Directory>(found));
-  for (const RecordStore::Found& found : records.take(RecordKind::failed_write))
-    state.failed_writes.push_back(saved_in<KernelState::Writer>(found));
+  for (const RecordStore::Found& found : records.take(RecordKind::rollback_hint))
+    state.rollback_hints.push_back(saved_in<KernelState::RollbackHint>(found));
   state.passthrough = OpenModes::load(records);
   for (RecordStore::Found& found : records.take(RecordKind::suspect))
     if (const auto saved = saved_in<SavedSuspect>(found);
@@ -80,14 +77,14 @@ Task<void> Session::recover() {
     context_.options.allow_idmap = allows_idmap;
     take_over(state);
   }
-  inherited_ = known;
-  co_await context_.fs.recover(std::move(known));
+  for (const KernelState::Known& known : state.known) inherited_.push_back(known.inode);
+  co_await context_.fs.recover();
   is_recovering_ = false;
   recovered_.set();
 }
 
 // An inode that the kernel does not know may be in a reply whose caller has not run yet.
-Task<void> Session::forget_all_attributes() {
+Task<void> Session::invalidate_all_attributes() {
   const runtime::Instant expired = env_.now() + meta::kLeaseTrusted;
   std::vector<InodeId> inodes = std::exchange(inherited_, {}), unknown;
   inodes.push_back(context_.fs.volume().root);
@@ -100,11 +97,11 @@ Task<void> Session::forget_all_attributes() {
 
 // The dead process had lent their names, or had read the kernel's FORGET.
 Task<void> Session::forget_unknown(std::vector<InodeId> inodes) {
-  co_await env_.executor().sleep(client::kNameTrusted);
+  co_await env_.executor().sleep(kMaxNameTimeout);
   for (std::size_t i = 0; i < inodes.size() && !ended_; ++i) {
     const bool is_known = co_await kernel_drops_attributes(inodes[i]);
     context_.fs.lending().end_loan(inodes[i]);  // its lookups count then
-    if (!is_known && context_.lookups.count_of(inodes[i]) == 1) forget_lookups(context_, inodes[i], 1);
+    if (!is_known && kernel_.lookups_of(inodes[i]) == 1) forget_lookups(context_, inodes[i], 1);
     if (i % kNoticesPerTurn == kNoticesPerTurn - 1) co_await env_.executor().yield();
   }
 }

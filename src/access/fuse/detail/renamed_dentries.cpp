@@ -2,7 +2,7 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
-#include "client/kernel_caches.h"
+#include "access/fuse/kernel/names.h"
 
 namespace claudefs::access::fuse::detail {
 namespace {
@@ -31,7 +31,7 @@ void RenamedDentries::end_rename(const std::vector<MovePtr>& moves, bool succeed
   for (const MovePtr& move : moves) {
     if (!move->invalidating) continue;
     if (const Dentry* dentry = dentries_.find(move->to)) move->inode = dentry->inode;
-    move->expires_at = env_.now() + client::kNameTrusted + client::kJiffyRounding;
+    move->expires_at = env_.now() + kMaxNameTimeout + kJiffyRounding;
     guarded_[move->to] = move;
     // Newer kernels keep a directory's mode and owner across a rename, which is all that a path walk needs.
     invalidate_.attributes(move->to.parent);

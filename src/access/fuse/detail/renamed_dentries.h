@@ -6,7 +6,7 @@
 #include <map>
 #include <memory>
 
-#include "access/fuse/detail/dentry_table.h"
+#include "access/fuse/kernel/dentry_table.h"
 #include "client/file_system.h"
 #include "runtime/sync.h"
 

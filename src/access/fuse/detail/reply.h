@@ -7,8 +7,8 @@
 #include <type_traits>
 #include <vector>
 
-#include "access/fuse/detail/cached_owners.h"
-#include "access/fuse/detail/directory_places.h"
+#include "access/fuse/kernel/inode.h"
+#include "access/fuse/kernel/directory_places.h"
 #include "base/buffer.h"
 #include "base/ids.h"
 #include "client/types.h"
@@ -41,6 +41,7 @@ struct Reply {
   std::vector<std::pair<InodeId, Place>> directories;  // directories in the answer, with their names
   std::vector<client::Inode> told;                     // directories whose attributes are in the answer
   client::HandleId opened_file{};
+  InodeId opened_inode{};
   client::HandleId opened_directory{};
 
   void tells(const client::Inode& inode) {

@@ -41,17 +41,16 @@ Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> devic
     : env_(env),
       device_(SpreadDevice::wrap(env, std::move(device))),
       spread_(dynamic_cast<SpreadDevice*>(device_.get())),
-      context_{env, file_system, options, {}, CallerCache(env, options), {}, {}, {}},
+      kernel_(env, file_system, *this, {options.page_bytes, !options.kernel_writeback, options.records}),
+      context_{env, file_system, options, kernel_, CallerCache(env, options), {}, {}},
       changed_(env.executor()),
       scope_(env.executor()) {
-  context_.lookups.record_in(options.records.get());
   context_.places.record_in(options.records.get());
   is_recovering_ = file_system.is_recovering();
-  file_system.set_kernel(this);
   file_system.allow_estimates();
   context_.renamed.set_invalidators(
-      {[this](const Place& place) { scope_.spawn(forget_name(place.parent, place.name)); },
-       [this](InodeId directory) { forget_attributes(directory); }});
+      {[this](const Place& place) { scope_.spawn(invalidate_name(place.parent, place.name)); },
+       [this](InodeId directory) { invalidate_attributes(directory); }});
   if (options.passthrough.files != nullptr)
     context_.passthrough =
         std::make_unique<OpenModes>(env, file_system, options.passthrough,
@@ -61,12 +60,11 @@ Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> devic
 Session::~Session() {
   ended_ = true;
   if (lends_) context_.fs.lending().end();
-  context_.fs.set_kernel(nullptr);
 }
 
 SessionStats Session::stats() const {
   SessionStats out = stats_;
-  out.known_inodes = context_.lookups.size();
+  out.known_inodes = kernel_.known_inodes();
   out.is_recovering = is_recovering_;
   for (auto at = pending_.lower_bound(kResent); at != pending_.end(); ++at)
     out.has_resent_requests |= !context_.lock_waits.contains(at->first);
@@ -149,16 +147,20 @@ void Session::submit(Request request, const Buffer& packet) {
       return scope_.spawn(answer_error(request.header.unique, 0));
     default:
       request.inode = context_.inode_of(request.header.nodeid);
-      const bool may_be_passed_on = is_getattr_or_lock(request);
-      return scope_.spawn(serve(std::move(request), may_be_passed_on ? packet : Buffer()));
+      return scope_.spawn(serve(std::move(request), opcode == FUSE_SETLKW ? packet : Buffer()));
   }
+}
+
+void Session::adopt_kernel(const fuse_init_in& offered, bool maps_direct_descriptors) {
+  context_.name_trust = name_trust(offered, context_.options.kernel_release);
+  context_.maps_direct_descriptors = stats_.maps_direct_descriptors = maps_direct_descriptors;
+  kernel_.set_orders_writes(maps_direct_descriptors);
 }
 
 Task<void> Session::initialise(Request request) {
   const auto offered = request.as<fuse_init_in>();
   Result<fuse_init_out> agreed = negotiate(offered, context_.options);
-  context_.name_trust = name_trust(offered, context_.options.kernel_release);
-  context_.kernel_minor = offered.minor;
+  adopt_kernel(offered, agreed && (agreed->flags2 & kDirectIoAllowMmap) != 0);
   if (!agreed) {
     log::error("fuse", agreed.error().text);
     co_await answer_error(request.header.unique, EPROTO);
@@ -199,7 +201,7 @@ Task<void> Session::serve(Request request, Buffer packet) {
   if (request.is_resent()) (void)context_.fs.earlier_call(call);  // which keeps its result
   pending.is_parked = true;
   if (is_recovering_) co_await recovered_.wait();
-  context_.failed_writes.begin(request);
+  context_.rollbacks.begin(request);
   std::shared_ptr<runtime::Event> answered;
   std::optional<client::EarlierCall> earlier;
   if (request.is_resent()) earlier = context_.fs.earlier_call(call);
@@ -229,19 +231,16 @@ Task<void> Session::serve_now(Request request, Pending* pending) {
   if (const std::optional<InodeId> moved = context_.moved.take_second_try(request))
     co_await context_.moved.settle(*moved, context_.fs.volume().root, request.header);
   if (context_.moved.take_question_after_change(request)) co_await context_.moved.give_way();
-  if (context_.moved.note_change(request)) forget_attributes(request.node());
+  if (context_.moved.note_change(request)) invalidate_attributes(request.node());
   if (request.opcode() == FUSE_GETATTR && context_.renamed.guards(request.node()))
     co_await context_.renamed.validate(request.node(), request.header.pid);
-  const auto attempt = [&] {
-    return is_getattr_or_lock(request) ? dispatch_until_coherent(request, pending) : dispatch(request);
-  };
-  Result<Reply> outcome = co_await attempt().result();
+  Result<Reply> outcome = co_await dispatch(request).result();
   while (context_.rename_races.take_recheck(request)) outcome = co_await dispatch(request).result();
   // The RELEASE that ends the other lock may have been handed out earlier, and still be on another reactor.
   if (request.opcode() == FUSE_SETLK && outcome && outcome->error == EAGAIN && spread_ != nullptr &&
       spread_->lanes_read()) {
     co_await spread_->await_requests();
-    outcome = co_await attempt().result();
+    outcome = co_await dispatch(request).result();
   }
   if (!outcome && outcome.error().code == Errc::stale) {
     const Errc why = co_await why_stale(context_, request);
@@ -279,10 +278,6 @@ void Session::report_operation(const Request& request, std::optional<client::Ope
 Task<Result<Reply>> Session::dispatch(Request request) {
   const Handler handler = find_handler(request.opcode());
   if (handler == nullptr) co_return Reply::with_error(ENOSYS);
-  if (is_from_refresh(request)) co_return co_await answer_refresh(std::move(request));
-  if (request.opcode() == FUSE_REMOVEXATTR && request.names[0] == kInodeLockXattr)
-    co_return co_await answer_inode_lock(request.node());
-  if (probe_.recognizes(request)) co_return Reply::with_error(EAGAIN);
   const std::optional<fuse_in_header> program = context_.moved.program_of(request.header.pid);
   if (program) {
     Result<Reply> outcome = co_await run_with_credentials(context_, handler, request).result();
@@ -328,6 +323,7 @@ Task<void> Session::answer(Request request, Result<Reply> outcome) {
 Task<void> Session::discard(Reply reply) {
   if (context_.passthrough) context_.passthrough->release(reply.opened_file);
   if (reply.opened_file.value != 0) (void)co_await context_.fs.release(reply.opened_file);
+  if (reply.opened_file.value != 0) kernel_.after_release(reply.opened_inode);
   if (reply.opened_directory.value != 0) context_.fs.release_directory(reply.opened_directory);
 }
 
@@ -393,7 +389,7 @@ Task<void> Session::let_killed_programs_go() {
 Task<void> Session::answer_error(u64 unique, int error) { co_await send(unique, -error, {}); }
 
 Task<bool> Session::send(u64 unique, int error, std::vector<Buffer> pieces, bool bulk) {
-  context_.failed_writes.answer(unique, error != 0);
+  context_.rollbacks.answer(unique, error != 0);
   context_.fs.commit_records();
   std::vector<Buffer> packet = reply_packet(unique, error, std::move(pieces));
   auto* const other_thread = bulk ? dynamic_cast<runtime::PatientDevice*>(device_.get()) : nullptr;

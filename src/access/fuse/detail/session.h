@@ -6,9 +6,7 @@
 #include <set>
 
 #include "access/fuse/detail/context.h"
-#include "access/fuse/detail/mount_probe.h"
 #include "client/loans.h"
-#include "runtime/backoff.h"
 #include "runtime/pausable_device.h"
 #include "runtime/scope.h"
 #include "runtime/sync.h"
@@ -17,9 +15,7 @@ namespace claudefs::access::fuse::detail {
 
 class SpreadDevice;
 
-bool is_getattr_or_lock(const Request& request);
-
-class Session final : public FuseSession, public client::KernelCaches, public client::LoanUser {
+class Session final : public FuseSession, public Notifier, public client::LoanUser {
  public:
   Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> device, client::FileSystem& file_system,
           SessionOptions options);
@@ -34,19 +30,19 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   ~Session() override;
 
   // notices.cpp
-  void forget_attributes(InodeId inode) override;
-  Task<void> forget_content(InodeId inode) override;
-  Task<void> forget_range(InodeId inode, u64 offset, u64 length) override;
-  Task<void> extend(InodeId inode, u64 size) override;
-  Task<client::Refresh> refresh(client::Inode current) override;
-  Task<bool> wait_for_writes(InodeId inode, u32 generation) override;
-  Task<void> forget_name(InodeId parent, std::string name) override;
+  void invalidate_attributes(InodeId inode) override;
+  Task<void> invalidate_pages(InodeId inode, u64 offset, u64 length) override;
+  Task<void> raise_size(InodeId inode, u64 size) override;
+  Task<void> invalidate_name(InodeId parent, std::string name) override;
   Task<void> catch_up() override;
-  Task<void> forget_all_attributes() override;  // recovery.cpp
+  Task<void> invalidate_all_attributes() override;  // recovery.cpp
 
   // loans.cpp
   bool allows_loans() const override;
-  bool kernel_has(InodeId inode) const override;
+  bool knows(InodeId inode) const override;
+  bool may_lend_file(const client::Inode& inode, bool is_being_written) const override;
+  bool may_lend_for_writing(client::HandleId handle, InodeId inode) const override;
+  bool may_lend_names(InodeId directory, InodeId place) const override;
   bool may_lend_name(InodeId parent, const std::string& name, InodeId inode) const override;
   void on_use(const client::LoanUse& use) override;
 
@@ -59,10 +55,6 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
     bool answered = false;
     Buffer packet;              // of a request that a handover may pass on
     bool is_parked = false;     // until the recovery has ended
-    InodeId reads{};            // the file, if is_getattr_or_lock()
-    bool must_repeat = false;   // a wait for that file's size or pages was cut short, or in vain
-    bool has_reply = false;     // which it may be holding back
-    bool is_refreshed = false;  // since then, with the inode locked
   };
 
   Task<void> read_requests();
@@ -79,6 +71,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   Task<bool> wait_for_readers(runtime::Instant deadline);
   void serve_page_holders(runtime::Instant paused_at);
   Task<void> initialise(Request request);
+  void adopt_kernel(const fuse_init_in& offered, bool maps_direct_descriptors);
   Result<void> prepare_queues(const fuse_init_in& in);
   Task<void> open_queues(Result<void> prepared);
   Task<void> interrupt(Request request);
@@ -96,26 +89,6 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   Task<void> forget_unknown(std::vector<InodeId> inodes);
   Task<bool> isolate(Request request, std::shared_ptr<runtime::Event> answered);  // false: it must fail
   Task<void> end_isolation(u64 call, std::shared_ptr<runtime::Event> answered, runtime::Mutex::Guard turn);
-
-  // coherent_reads.cpp
-  Task<Result<Reply>> dispatch_until_coherent(Request request, Pending* pending);
-  void repeat_reads(InodeId inode);
-  bool is_reading() const { return !ended_ && !paused_; }
-  // For the progress of a MountCaller. Returns false if this process stops reading requests first, since
-  // that thread may depend on one.
-  Task<bool> poll_until(std::function<bool()> is_done);
-  static constexpr runtime::Backoff kThreadPoll{std::chrono::microseconds(100), std::chrono::milliseconds(5),
-                                                125};
-  // earlier_writes.cpp
-  Task<void> delay_read(client::HandleId handle, Pending* pending);
-  Task<void> wait_in_background(InodeId inode, client::HandleId handle);
-  Task<SystemCall> system_call_of(const Pending* pending);  // not_yet_known: the wait was cut short
-  // refresh.cpp
-  Task<std::optional<client::Refresh>> run_refresh(client::Inode current);  // nothing: likewise
-  bool is_from_refresh(const Request& request) const;
-  Task<Reply> answer_refresh(Request request);
-  Task<void> refresh_between_writes(InodeId inode, u32 generation);
-  Task<Reply> answer_inode_lock(InodeId inode);
 
   Task<bool> kernel_drops_attributes(InodeId inode);  // false: it does not know the inode
   Task<void> drop_attributes(InodeId inode);
@@ -136,6 +109,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   std::unique_ptr<runtime::PacketDevice> device_;
   SpreadDevice* spread_;  // `device_`, or null
   bool lends_ = false;
+  KernelCache kernel_;
   Context context_;
   std::map<u64, Pending*> pending_;
   // Exists until the kernel has dropped the old name of the directory.
@@ -144,21 +118,7 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
     std::shared_ptr<runtime::Event> done;
   };
   std::map<InodeId, Unhooking> unhooking_;
-  struct Refreshing {
-    std::unique_ptr<MountCaller> caller;
-    runtime::Instant deadline;
-    client::Inode attributes;  // the newest that were known
-    u32 requests = 0;
-  };
-  std::map<InodeId, Refreshing> refreshes_;
-  // It grows so that a slow root is reached too, and stays well below the timeout of a recall.
-  runtime::Backoff refresh_timeout_{std::chrono::seconds(1), std::chrono::seconds(8)};
-  bool refresh_awaits_probe_ = false;
-  bool has_warned_of_inode_lock_ = false;
-  std::set<InodeId> refreshes_between_writes_;
-  std::set<InodeId> background_waits_;
   std::multiset<u64> page_notifications_;  // by node; they may be waiting for a locked page
-  MountProbe probe_{context_.options};
   SessionStats stats_;
   unsigned readers_left_ = 0;
   bool ended_ = false;

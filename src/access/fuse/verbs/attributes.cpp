@@ -34,19 +34,19 @@ Task<Result<client::Inode>> attributes_now(Context& context, InodeId inode) {
 }  // namespace
 
 Task<Result<Reply>> getattr(Context& context, Request request) {
-  // Before a read Linux asks with the handle; for `fstat` it does not.
+  // Before a read or seek Linux asks with the handle; for `fstat` it does not.
   const auto in = request.as<fuse_getattr_in>();
-  const bool reads = (in.getattr_flags & FUSE_GETATTR_FH) != 0;
-  const auto purpose = reads ? client::AttributesFor::read : client::AttributesFor::status;
-  const runtime::Instant arrived = context.env.now();
+  AttributesFor purpose = AttributesFor::status;
+  if ((in.getattr_flags & FUSE_GETATTR_FH) != 0)
+    purpose = context.fs.caching().is_direct(client::HandleId{in.fh}) ? AttributesFor::seek : AttributesFor::read;
   client::Inode inode = co_await attributes_now(context, request.node());
-  co_return attributes_reply(context, co_await update_kernel(context, std::move(inode), purpose, arrived));
+  co_return attributes_reply(context, co_await update_kernel(context, std::move(inode), purpose));
 }
 
 // The kernel sends this instead of GETATTR if the caller wants the time of birth.
 Task<Result<Reply>> statx(Context& context, Request request) {
   const detail::Shown shown = co_await update_kernel(
-      context, co_await attributes_now(context, request.node()), client::AttributesFor::status);
+      context, co_await attributes_now(context, request.node()), AttributesFor::status);
   const client::Inode& inode = shown.inode;
   const fuse_attr_out basic = attr_out_of(context, shown);
   const auto time_of_inode = [](meta::Time at) { return detail::StatxTime{at.seconds, at.nanoseconds, 0}; };
@@ -79,18 +79,12 @@ Task<Result<Reply>> setattr(Context& context, Request request) {
   client::AttributeChange change = change_of(request.as<fuse_setattr_in>());
   change.caller = caller_of(context, request);
   change.call = request.call();
-  change.after_failed_write = context.failed_writes.before(request);
-  change.is_direct = context.failed_writes.is_direct(request);
-  const bool truncates = change.size.has_value();
-  const bool sets_permissions = change.mode || change.uid || change.gid || change.clear_set_id;
-  context.fs.kernel_has_locked(request.node());
-  client::Inode inode = co_await context.fs.set_attributes(request.node(), std::move(change));
-  // Linux writes no dirty page back during a truncation, so an invalidation would wait for this reply.
-  if (truncates) co_return attributes_reply(context, std::move(inode));
+  if (change.size)
+    co_return attributes_reply(context, co_await context.kernel.truncate(request.node(), std::move(change),
+                                                                        context.rollbacks.may_be_rollback(request)));
   // Other permissions than the expected ones are another mount's change, which concurrent checks must obey.
-  const bool is_local = sets_permissions || !context.owners.is_unexpected(inode);
-  if (is_local) context.owners.note_local_change(inode);
-  const auto purpose = is_local ? client::AttributesFor::change : client::AttributesFor::status;
+  const auto purpose = change.mode || change.uid || change.gid ? AttributesFor::change : AttributesFor::status;
+  client::Inode inode = co_await context.fs.set_attributes(request.node(), std::move(change));
   co_return attributes_reply(context, co_await update_kernel(context, std::move(inode), purpose));
 }
 

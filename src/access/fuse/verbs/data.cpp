@@ -31,11 +31,9 @@ Task<Result<Reply>> read(Context& context, Request request) {
   const auto in = request.as<fuse_read_in>();
   if (in.offset > kOffsetMax) co_return fail(Errc::invalid_argument, "read: offset beyond every file");
   const u64 length = std::min(in.size, context.options.io_bytes_max);
-  const client::HandleId handle{in.fh};
-  const bool is_direct = !detail::fills_pages(in);
-  if (!is_direct) context.lookups.note_cached_read(request.node(), request.call().value);
-  client::ReadResult got = co_await (is_direct ? context.fs.read_past_cache(handle, in.offset, length)
-                                               : context.fs.read(handle, in.offset, length));
+  const Transfer at{request.node(), client::HandleId{in.fh}, in.offset, request.call()};
+  client::ReadResult got = co_await (detail::fills_pages(in) ? context.kernel.read_pages(at, length)
+                                                             : context.kernel.read_direct(at, length));
   Reply reply;
   // A full read says nothing about the size, and its pages stay locked until the reply.
   reply.bulk = got.size() == length && length >= kBulkRead && detail::spreads_requests(context.env);
@@ -51,33 +49,26 @@ Task<Result<Reply>> write(Context& context, Request request) {
   if ((in.write_flags & FUSE_WRITE_KILL_SUIDGID) != 0)
     co_await drop_set_id(context, request, request.node(), RootKeepsSetId::no);
   Buffer data = request.data.slice(0, in.size);
-  // The kernel may have an old idea of where the file ends. But a write-back of its pages says where the
-  // bytes belong.
-  const bool of_pages = (in.write_flags & FUSE_WRITE_CACHE) != 0;
-  const bool append = (in.flags & O_APPEND) != 0 && !of_pages;
-  std::optional<detail::DirectAppends::Turn> turn;
-  // A write through the page cache comes in order. It may hold a page's lock, for which a turn's owner waits.
-  const bool is_direct_io = (in.flags & O_DIRECT) != 0 || (in.write_flags & FUSE_WRITE_LOCKOWNER) != 0 ||
-                            context.fs.is_past_cache(client::HandleId{in.fh});
-  if (append && is_direct_io &&
-      ((in.flags & O_DIRECT) != 0 || in.size > context.options.io_bytes_max / 2 ||
-       context.direct_appends.any_under_way(request.node()))) {
-    const client::Inode now = co_await context.fs.get_attributes(request.node());
-    turn.emplace(co_await context.direct_appends.turn(request.node(), in.offset, in.size, now.size));
+  const Transfer at{request.node(), client::HandleId{in.fh}, in.offset, request.call()};
+  const bool append = (in.flags & O_APPEND) != 0;
+  const bool is_direct_handle = context.fs.caching().is_direct(at.handle) ||
+                                (context.passthrough && context.passthrough->is_retired(request.header.nodeid));
+  if ((in.write_flags & FUSE_WRITE_CACHE) != 0) {
+    co_await context.kernel.write_back(at, std::move(data));
+  } else if ((in.write_flags & FUSE_WRITE_LOCKOWNER) == 0 && !is_direct_handle) {
+    co_await context.kernel.write_cached(at, std::move(data), append);
+  } else {
+    std::optional<detail::DirectAppends::Turn> turn;
+    if (append && ((in.flags & O_DIRECT) != 0 || in.size > context.options.io_bytes_max / 2 ||
+                   context.direct_appends.any_under_way(at.inode))) {
+      const client::Inode now = co_await context.fs.get_attributes(at.inode);
+      turn.emplace(co_await context.direct_appends.turn(at.inode, in.offset, in.size, now.size));
+    }
+    co_await context.kernel.write_direct(at, std::move(data), append);
+    // Linux syncs only the writes of cached descriptors.
+    if ((in.flags & O_DSYNC) != 0 && is_direct_handle) co_await context.fs.fsync(at.handle);
   }
-  // The client notices only the reads that reach it after this write: PendingWrites.
-  const bool is_overtaken = !is_direct_io && !of_pages && detail::spreads_requests(context.env) &&
-                            context.lookups.is_overtaken_by_read(request.node(), request.call().value);
-  co_await context.fs.write(client::HandleId{in.fh}, in.offset, std::move(data), append, of_pages,
-                            request.call());
-  if (is_overtaken) context.fs.changed_past_kernel(request.node());
-  // After a write past its pages (files.cpp) the kernel leaves it to us to make the bytes durable.
-  const bool is_direct = context.passthrough && context.passthrough->is_retired(request.header.nodeid);
-  if ((in.flags & O_DSYNC) != 0 && (is_direct || context.fs.is_past_cache(client::HandleId{in.fh})))
-    co_await context.fs.fsync(client::HandleId{in.fh});
-  fuse_write_out out{};
-  out.size = in.size;
-  co_return Reply::of(out);
+  co_return Reply::of(fuse_write_out{.size = in.size});
 }
 
 Task<Result<Reply>> lseek(Context& context, Request request) {
@@ -117,7 +108,7 @@ Task<Result<Reply>> fallocate(Context& context, Request request) {
   }
   // For fallocate the kernel leaves this to us, and does not say whether the caller may keep the bits.
   co_await drop_set_id(context, request, request.node(), RootKeepsSetId::yes);
-  co_await context.fs.allocate(client::HandleId{in.fh}, allocate);
+  co_await context.kernel.allocate(request.node(), client::HandleId{in.fh}, allocate);
   co_return Reply{};
 }
 
@@ -134,7 +125,7 @@ Task<Result<Reply>> copy_file_range(Context& context, Request request) {
   // The answer has only 32 bits for the length.
   copy.length = std::min<u64>(in.len, 1u << 30);
   co_await drop_set_id(context, request, context.inode_of(in.nodeid_out), RootKeepsSetId::yes);
-  const u64 copied = co_await context.fs.copy_range(copy);
+  const u64 copied = co_await context.kernel.copy_range(context.inode_of(in.nodeid_out), copy);
   fuse_write_out out{};
   out.size = static_cast<u32>(copied);
   co_return Reply::of(out);

@@ -48,8 +48,7 @@ class Listing {
     if (plus_) {
       // Node id 0 tells the kernel that the entry has no attributes.
       fuse_entry_out attributes{};
-      if (entry.attributes && !has_moved(entry) && !context_.fs.kernel_lags(*entry.attributes) &&
-          !context_.owners.is_changing(*entry.attributes)) {
+      if (entry.attributes && !has_moved(entry) && !context_.kernel.lags(*entry.attributes)) {
         attributes = entry_of(context_, directory_, entry.name, *entry.attributes);
         reply_.looked_up.push_back(entry.inode);
         reply_.tells(*entry.attributes);

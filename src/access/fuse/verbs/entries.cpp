@@ -25,7 +25,7 @@ Task<Result<std::optional<detail::Shown>>> find_child(Context& context, const Re
     }
     inode = co_await ask();  // a lease may have been recalled meanwhile
   }
-  detail::Shown shown = co_await update_kernel(context, std::move(inode), client::AttributesFor::lookup);
+  detail::Shown shown = co_await update_kernel(context, std::move(inode), AttributesFor::lookup);
   context.rename_races.found(lookup, shown.inode.id);
   co_return std::optional(std::move(shown));
 }
@@ -39,7 +39,7 @@ Task<Result<Reply>> lookup(Context& context, Request request) {
     const client::Inode node = co_await context.fs.get_attributes(request.node());
     if (node.nlink == 0) co_return fail(Errc::stale, "the handle's file has no name any more");
     co_return entry_reply(context, request.node(), name,
-                          co_await update_kernel(context, node, client::AttributesFor::status));
+                          co_await update_kernel(context, node, AttributesFor::status));
   }
   if (name == "..") {
     const client::Inode node = co_await context.fs.get_exact_attributes(request.node());

@@ -21,60 +21,61 @@ client::OpenFlags flags_of(const Context& context, u32 flags, u32 open_flags) {
   out.keep_access_time = (flags & O_NOATIME) != 0;
   out.defer_share_check = (flags & CLAUDEFS_O_DEFER_SHARE_CHECK) != 0;
   out.execute = (flags & detail::kRunFlag) != 0;
-  // An append that crosses the end of a page comes in two requests if the kernel writes it into its pages
-  // first. Then the append of another client could get between the two. Nobody can read or map the file by
-  // this descriptor, so it loses nothing without pages.
-  out.past_cache = mode == O_WRONLY && (flags & O_APPEND) != 0 && !context.options.kernel_writeback;
+  out.past_cache = out.write && detail::opens_direct(context, flags, true);
   return out;
 }
 
-// The kernel would drop the pages of a new file before its first read, because its time has changed. So a
-// program that only writes it is faster without them: docs/decisions/0013-new-files-without-pages.md.
-client::OpenFlags for_new_file(const Context& context, client::OpenFlags flags) {
-  flags.past_cache |= !flags.read && context.options.shared && !context.options.kernel_writeback &&
-                      context.kernel_minor >= detail::kMinorOfOrderedWrites;
-  return flags;
-}
-
-fuse_open_out open_out_of(const client::Opened& opened, bool past_cache) {
+fuse_open_out open_out_of(const Context& context, const client::Opened& opened, const client::OpenFlags& flags, u32 kernel_flags) {
   fuse_open_out out{};
   out.fh = opened.handle.value;
   // Without FOPEN_KEEP_CACHE the kernel drops its pages of the file. That is needed if another client has
   // written to it.
   out.open_flags = opened.keep_cache ? FOPEN_KEEP_CACHE : 0;
-  if (past_cache) out.open_flags |= FOPEN_DIRECT_IO;
+  if (flags.write ? flags.past_cache : detail::opens_direct(context, kernel_flags, opened.is_being_written)) out.open_flags |= FOPEN_DIRECT_IO;
   return out;
+}
+
+Task<void> close_unused(Context& context, client::Opened file) {
+  (void)co_await context.fs.release(file.handle).result();
+  context.kernel.after_release(file.inode.id);
 }
 
 // Linux does not know the flag of an append-only file on FUSE.
 Task<Result<client::Opened>> open_existing(Context& context, InodeId inode, client::OpenFlags flags,
                                            u32 kernel_flags) {
   const bool may_overwrite = flags.write && (kernel_flags & O_APPEND) == 0;
-  client::Opened opened = co_await context.fs.open(inode, std::move(flags));
-  if (!may_overwrite || !meta::is_protected(opened.inode)) co_return opened;
-  (void)co_await context.fs.release(opened.handle).result();
-  co_return meta::write_protected(opened.inode);
+  flags.has_retained_content = context.kernel.has_retained_pages(inode);
+  client::Opened opened = co_await context.fs.open(inode, flags);
+  if (may_overwrite && meta::is_protected(opened.inode)) {
+    co_await close_unused(context, opened);
+    co_return meta::write_protected(opened.inode);
+  }
+  co_await context.kernel.after_open(opened, std::move(flags));
+  // It may have waited.
+  if (const auto file = context.fs.caching().open_file(inode)) opened.inode = file->attributes;
+  co_return opened;
 }
 
-Task<Reply> retry_open(Context& context, client::HandleId unused) {
-  (void)co_await context.fs.release(unused).result();
+Task<Reply> retry_open(Context& context, client::Opened unused) {
+  co_await close_unused(context, std::move(unused));
   co_return Reply::with_error(ESTALE);
 }
 
 Task<Result<Reply>> created_reply(Context& context, const Request& request, std::string name,
-                                  client::Opened file, bool past_cache) {
+                                  client::Opened file, client::OpenFlags flags) {
   const Result<client::Inode> inode =
       co_await assign_to_creator(context, request, file.inode, request.as<fuse_create_in>().mode).result();
   if (!inode) {
-    (void)co_await context.fs.release(file.handle).result();
+    co_await close_unused(context, file);
     co_return fail(inode.error());
   }
   if (context.passthrough && !context.passthrough->created(file))
-    co_return co_await retry_open(context, file.handle);
+    co_return co_await retry_open(context, file);
   Reply reply = entry_reply(context, request.node(), name, *inode);
-  reply.add(open_out_of(file, past_cache));
+  reply.add(open_out_of(context, file, flags, request.as<fuse_create_in>().flags));
   reply.opened_file = file.handle;
-  context.failed_writes.note_flags(inode->id, file.handle.value, request.as<fuse_create_in>().flags);
+  reply.opened_inode = inode->id;
+  context.rollbacks.note_flags(inode->id, file.handle.value, request.as<fuse_create_in>().flags);
   co_return reply;
 }
 
@@ -87,30 +88,30 @@ Task<Result<Reply>> open(Context& context, Request request) {
   flags.call = request.call();
   if (context.passthrough && context.passthrough->redirects_writer(request, flags))
     co_return Reply::with_error(ESTALE);
-  if (const auto ownership = context.owners.processed_by(request.node(), request.header.pid))
-    context.fs.kernel_has_processed(request.node(), *ownership);
   Result<client::Opened> tried = co_await open_existing(context, request.node(), flags, in.flags).result();
   // After access_denied, the request may run again with other credentials.
   if (!tried && tried.error().code != Errc::access_denied && context.passthrough)
     context.passthrough->end_retry(request);
   const client::Opened opened = co_await std::move(tried);
-  std::optional<fuse_open_out> out = open_out_of(opened, flags.past_cache);
+  std::optional<fuse_open_out> out = open_out_of(context, opened, flags, in.flags);
   if (context.passthrough) out = co_await context.passthrough->open(request, flags, opened, *out);
-  if (!out) co_return co_await retry_open(context, opened.handle);
+  if (!out) co_return co_await retry_open(context, opened);
   Reply reply = Reply::of(*out);
   reply.opened_file = opened.handle;
-  context.failed_writes.note_flags(request.node(), opened.handle.value, in.flags);
+  reply.opened_inode = request.node();
+  context.rollbacks.note_flags(request.node(), opened.handle.value, in.flags);
   co_return reply;
 }
 
 Task<Result<Reply>> create(Context& context, Request request) {
   const auto in = request.as<fuse_create_in>();
-  client::OpenFlags flags = for_new_file(context, flags_of(context, in.flags, in.open_flags));
+  client::OpenFlags flags = flags_of(context, in.flags, in.open_flags);
   const client::NewNode node = new_node_of(context, request, in.mode, in.umask);
   flags.caller = node.caller;
   flags.call = node.call;
   for (;;) {
     Result<client::Opened> made = co_await context.fs.create_file(node, flags).result();
+    if (made) co_await context.kernel.after_open(*made, flags);
     if (!made && made.error().code == Errc::exists && (in.flags & O_EXCL) == 0) {
       // Another client made the file between the kernel's lookup and this request, so this is a plain open.
       // The kernel has not checked that, so substitute credentials must not be used for it.
@@ -127,7 +128,7 @@ Task<Result<Reply>> create(Context& context, Request request) {
       if (!made && made.error().code == Errc::stale) continue;
     }
     if (!made) co_return fail(std::move(made.error()));
-    co_return co_await created_reply(context, request, node.name, std::move(*made), flags.past_cache);
+    co_return co_await created_reply(context, request, node.name, std::move(*made), flags);
   }
 }
 
@@ -140,7 +141,8 @@ Task<Result<Reply>> tmpfile(Context& context, Request request) {
   flags.call = node.call;
   const bool linkable = (in.flags & O_EXCL) == 0;
   const client::Opened made = co_await context.fs.create_unnamed(std::move(node), flags, linkable);
-  co_return co_await created_reply(context, request, "", made, flags.past_cache);
+  co_await context.kernel.after_open(made, flags);
+  co_return co_await created_reply(context, request, "", made, flags);
 }
 
 Task<Result<Reply>> release(Context& context, Request request) {
@@ -148,6 +150,7 @@ Task<Result<Reply>> release(Context& context, Request request) {
   const client::HandleId handle{in.fh};
   if (context.passthrough) context.passthrough->release(handle);
   Result<void> released = co_await context.fs.release(handle).result();
+  context.kernel.after_release(request.node());
   // Linux ignores this reply, and mapped pages may have been written after the last close.
   if (!released && (in.flags & O_ACCMODE) == O_RDWR) context.fs.report_at_sync(released.error());
   co_await std::move(released);

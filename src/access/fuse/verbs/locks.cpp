@@ -16,9 +16,8 @@ client::Lock lock_of(const fuse_lk_in& in) {
   return lock;
 }
 
-// A program that takes a lock expects to see all earlier writes, also through a mapping or splice.
-Task<Reply> granted(Context& context, client::HandleId handle) {
-  (void)co_await context.fs.update_kernel(handle).result();  // the lock is held in any case
+Task<Reply> granted(Context& context, InodeId inode, client::HandleId handle) {
+  co_await context.kernel.after_lock(inode, handle);
   co_return Reply{};
 }
 
@@ -49,7 +48,7 @@ Task<Result<Reply>> setlk(Context& context, Request request) {
   }
   const bool held = co_await context.fs.set_lock(handle, lock_of(in));
   if (!held) co_return Reply::with_error(EAGAIN);
-  co_return co_await granted(context, handle);
+  co_return co_await granted(context, request.node(), handle);
 }
 
 Task<Result<Reply>> setlkw(Context& context, Request request) {
@@ -58,7 +57,7 @@ Task<Result<Reply>> setlkw(Context& context, Request request) {
   detail::LockRequest wait(context, request.header.unique);
   switch (co_await context.fs.wait_for_lock(client::HandleId{in.fh}, lock_of(in), wait)) {
     case client::LockOutcome::held:
-      co_return co_await granted(context, client::HandleId{in.fh});
+      co_return co_await granted(context, request.node(), client::HandleId{in.fh});
     case client::LockOutcome::interrupted:
       co_return Reply::with_error(EINTR);
     case client::LockOutcome::would_deadlock:

@@ -18,7 +18,8 @@ bool is_supported(std::string_view name) {
 bool surely_has_none(const Context& context, InodeId inode, std::string_view name) {
   if (!meta::is_acl_name(name)) return false;
   std::optional<u32> flags = context.fs.flags_under_lease(inode);
-  if (!flags) flags = context.lookups.flags_of(inode, context.env.now());
+  const KernelInode* const known = context.kernel.find(inode);
+  if (!flags && known != nullptr && context.env.now() < known->flags_until) flags = known->flags;
   return flags && (*flags & (name == meta::kAccessAcl ? meta::kHasAccessAcl : meta::kHasDefaultAcl)) == 0;
 }
 
@@ -48,10 +49,9 @@ Task<Result<Reply>> setxattr(Context& context, Request request) {
   if ((in.flags & XATTR_REPLACE) != 0) mode = meta::XattrMode::replace;
   Buffer value = Buffer::copy_of(request.data.span().first(in.size));
   client::Caller caller = caller_of(context, request);
-  context.fs.kernel_has_locked(request.node());  // an ACL changes the mode
   co_await context.fs.set_xattr(request.node(), std::move(request.names[0]), std::move(value), mode,
                                 std::move(caller), {}, request.call());
-  context.lookups.forget_flags(request.node());
+  if (KernelInode* const known = context.kernel.find(request.node())) known->flags_until = {};
   co_return Reply{};
 }
 
@@ -82,7 +82,7 @@ Task<Result<Reply>> removexattr(Context& context, Request request) {
   client::Caller caller = caller_of(context, request);
   co_await context.fs.remove_xattr(request.node(), std::move(request.names[0]), std::move(caller),
                                    request.call());
-  context.lookups.forget_flags(request.node());
+  if (KernelInode* const known = context.kernel.find(request.node())) known->flags_until = {};
   co_return Reply{};
 }
 

@@ -12,7 +12,6 @@
 #include "client/detail/replay/companion_names.h"
 #include "client/detail/replay/pending.h"
 #include "client/detail/write/dirty_set.h"
-#include "client/detail/write/pending_writes.h"
 #include "client/detail/write/write_pattern.h"
 #include "client/record_store.h"
 #include "client/types.h"
@@ -77,12 +76,10 @@ struct OpenFile {
   bool was_locked = false;       // or given a share mode; then only the main reactor can close its handles
   // Made here, under a write lease that nobody has recalled since: no other client has it open.
   bool only_ours = false;
-  bool has_mapped_writes = false;  // so a program probably keeps storing to a mapping
   // Until then we answer that the file has no capability. The kernel asks for it before each write.
   runtime::Instant no_capability_until{};
 
-  PendingWrites pending_writes;
-  bool has_cached_reads = false;  // they must see the writes that are under way, so those are not lent
+  u32 writes_under_way = 0;
   DirtySet dirty;
   DirtySet flushing;      // being committed now; older than `dirty`
   u64 counted_dirty = 0;  // its share of OpenFiles::dirty_bytes()
@@ -90,7 +87,7 @@ struct OpenFile {
   std::optional<u32> writer;  // of the handle that last wrote
   KeptChanges changes;
   Failures failures;
-  // While this is not 0, the kernel's pages are from before an outage during which another client wrote or
+  // While this is not 0, an external cache may have pages from before another client wrote or
   // locked the file. Dirty ones would overwrite its bytes, so they go to `stale_pages` for recovery.
   u32 dropping_pages = 0;
   DirtySet stale_pages;

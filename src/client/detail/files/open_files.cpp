@@ -7,6 +7,7 @@
 #include "base/probe.h"
 #include "client/detail/delegation/delegations.h"
 #include "client/detail/loans/lender.h"
+#include "client/detail/snapshots/views.h"
 
 namespace claudefs::client {
 
@@ -30,7 +31,7 @@ bool OpenFiles::divert_stale_pages(OpenFile& file, u64 offset, const Buffer& pag
   if (file.dropping_pages == 0) return false;
   file.stale_pages.write(offset, pages);
   common_.recorder.wrote(file.id(), offset, pages, {});
-  add_failure(file, {Errc::io_error, "another client changed the mapped file during an outage"});
+  add_failure(file, {Errc::io_error, "another client changed the mapped file during an outage or crash"});
   return true;
 }
 
@@ -295,6 +296,15 @@ Inode OpenFiles::visible(const OpenFile& file) const {
   return out;
 }
 
+// No leader knows which clients have a file open for writing.
+bool OpenFiles::is_being_written(const Inode& inode) const {
+  constexpr i64 kRecentSeconds = 2;
+  if (const FilePtr file = find(inode.id); file != nullptr && file->writers != 0) return true;
+  if (is_in_snapshot(inode.id) || leases_.granted(inode.id) == LeaseMode::write) return false;
+  const i64 now = session_.server_clock().now().seconds;
+  return inode.modified.seconds > now - kRecentSeconds && inode.modified.seconds < now + kRecentSeconds;
+}
+
 void OpenFiles::note_own_change(Inode inode, u64 before) {
   if (const FilePtr file = find(inode.id)) {
     // The commit of a closed file may come to the shard before an unlink that was answered earlier.
@@ -303,7 +313,7 @@ void OpenFiles::note_own_change(Inode inode, u64 before) {
     common_.recorder.file_changed(inode.id);
   }
   leases_.now_is(inode);
-  pages_.changed_here(inode.id, before, inode.data_version);
+  seen_.changed_here(inode.id, before, inode.data_version);
 }
 
 void OpenFiles::note_nlink(InodeId inode, u32 nlink, bool in_trash) {

@@ -6,7 +6,7 @@
 #include "base/lru.h"
 #include "client/detail/files/open_file.h"
 #include "client/detail/files/read_times.h"
-#include "client/detail/leases/page_versions.h"
+#include "client/detail/leases/seen_versions.h"
 
 namespace claudefs::client {
 
@@ -65,6 +65,8 @@ class OpenFiles {
   void learn_listed(u64 started, const meta::ReadDirectoryReply& page);
   Inode present(const Inode& inode);  // the same without a lease
   Inode visible(const OpenFile& file) const;
+  // True if it is open for writing here, or another client has just changed its content.
+  bool is_being_written(const Inode& inode) const;
   // `inode` is the answer to a change of content by this client, `before` the data version known until then.
   void note_own_change(Inode inode, u64 before);
   void note_nlink(InodeId inode, u32 nlink, bool in_trash = false);
@@ -73,7 +75,7 @@ class OpenFiles {
   bool shows_flushing(const OpenFile& file) const {
     return owns_flushing(file) && !file.write_back.is_one_write;
   }
-  PageVersions& pages() { return pages_; }
+  SeenVersions& seen() { return seen_; }
 
   void recount(OpenFile& file);  // call it when its buffered bytes have changed
   u64 dirty_bytes() const { return dirty_bytes_; }
@@ -89,7 +91,7 @@ class OpenFiles {
   const ShardLeaders& leaders_;
   Delegations& held_;
   ReadTimes& read_times_;
-  PageVersions pages_;
+  SeenVersions seen_;
   std::map<InodeId, FilePtr> files_;
   // Of files that were closed. Who reads what it has just written, or opens a file for each piece, need not
   // ask.

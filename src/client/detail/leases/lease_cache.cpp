@@ -104,7 +104,7 @@ void LeaseCache::trim() {
     const Entry& entry = at->second;
     const auto is_idle = [&] {
       return entry.uses == 0 && !entry.leaving && entry.own_changes == 0 &&
-             !kernel_.has_attributes(at->first) && !kernel_.has_names(at->first) && !is_open_(at->first);
+             !common_.cache->needs_lease(at->first) && !is_open_(at->first);
     };
     if (is_idle()) common_.end_loan(at->first);  // its last uses may say otherwise
     if (!is_idle()) {
@@ -112,7 +112,7 @@ void LeaseCache::trim() {
       continue;
     }
     release(at->first, entry);
-    kernel_.lease_ended(at->first);
+    common_.cache->on_lease_end(at->first);
     at = entries_.erase(at);
     if (entries_.empty()) return;
   }
@@ -326,7 +326,7 @@ void LeaseCache::touched(InodeId inode, Of of) {
     if (!CFS_MUTANT(client_listing_misses_own_change)) entry->version = 0;
     entry->no_capability = false;
     if (!CFS_MUTANT(client_misses_own_xattr)) entry->lists.reset();
-    if (of == Of::inode) kernel_.forget_attributes(inode);
+    if (of == Of::inode) common_.cache->on_own_change(inode);
   }
 }
 
@@ -374,8 +374,6 @@ void LeaseCache::unuse(InodeId inode) {
 }
 
 Task<void> LeaseCache::settled(InodeId inode) {
-  if (const Entry* entry = find(inode); entry == nullptr || !entry->recalling) co_return;
-  const KernelTrust::HeldUp waits(kernel_, inode);
   for (Entry* entry = find(inode); entry != nullptr && entry->recalling; entry = find(inode))
     co_await clock_.changed.wait();
 }
@@ -424,7 +422,7 @@ void LeaseCache::drop(InodeId inode) {
   if (at == entries_.end()) return;
   if (at->second.own_changes != 0) changing_[inode] += at->second.own_changes;
   entries_.erase(at);
-  kernel_.lease_ended(inode);
+  common_.cache->on_lease_end(inode);
 }
 
 bool LeaseCache::knows_names(InodeId directory) const {
@@ -494,19 +492,18 @@ void LeaseCache::drop_all() {
   clock_.tick();
   for (const auto& [inode, entry] : entries_)
     if (entry.own_changes != 0) changing_[inode] = entry.own_changes;
-  kernel_.forget_everything();
+  common_.cache->on_session_end();
   entries_.clear();
   clock_.changed.notify_all();
 }
 
 void LeaseCache::forget(InodeId inode) {
-  kernel_.files().kernel_forgot(inode);
   const auto at = entries_.find(inode);
   if (at == entries_.end() || at->second.uses != 0 || at->second.leaving || at->second.own_changes != 0 ||
-      kernel_.has_names(inode) || is_open_(inode))
+      common_.cache->needs_lease(inode) || is_open_(inode))
     return;
   release(inode, at->second);
-  kernel_.lease_ended(inode);
+  common_.cache->on_lease_end(inode);
   entries_.erase(at);
 }
 

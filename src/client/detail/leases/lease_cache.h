@@ -9,7 +9,9 @@
 #include <vector>
 
 #include "base/id_map.h"
-#include "client/detail/leases/kernel_trust.h"
+#include "client/detail/common.h"
+#include "client/detail/leases/lease_clock.h"
+#include "client/detail/names/fragments.h"
 #include "client/detail/leases/known_names.h"
 #include "client/detail/names/case_index.h"
 #include "client/detail/session/shard_leaders.h"
@@ -33,9 +35,8 @@ struct LeaseCounts {  // totals
 class LeaseCache {
  public:
   using IsOpen = std::function<bool(InodeId)>;  // leases on open files are not given back
-  LeaseCache(Common common, LeaseClock& clock, const ShardLeaders& leaders, KernelTrust& kernel,
-             IsOpen is_open)
-      : common_(common), clock_(clock), leaders_(leaders), kernel_(kernel), is_open_(std::move(is_open)) {}
+  LeaseCache(Common common, LeaseClock& clock, const ShardLeaders& leaders, IsOpen is_open)
+      : common_(common), clock_(clock), leaders_(leaders), is_open_(std::move(is_open)) {}
 
   // Every request calls begin_request() before it is sent and end_request() after its answer. The first
   // returns the `started` that the learn functions need.
@@ -76,7 +77,7 @@ class LeaseCache {
   void attach_case_index(InodeId place, const std::shared_ptr<CaseIndex>& index);
   std::shared_ptr<CaseIndex> case_index(InodeId place) const;
 
-  // --- For what the kernel is given.
+  // --- For what an external cache is given.
   // How long others may trust what is known of the inode. None while the lease is being given back.
   std::optional<runtime::Duration> may_promise_for(InodeId inode) const;
   bool confirms(InodeId parent, const std::string& name, InodeId inode) const;
@@ -236,7 +237,6 @@ class LeaseCache {
   Common common_;
   LeaseClock& clock_;
   const ShardLeaders& leaders_;
-  KernelTrust& kernel_;
   IsOpen is_open_;
   IdMap<InodeId, Entry> entries_;
   std::shared_ptr<const meta::AccessLists> last_lists_;  // most files of a directory share theirs

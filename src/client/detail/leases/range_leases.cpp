@@ -37,7 +37,6 @@ bool RangeLeases::covers(const OpenFile& file, meta::ByteRange range) const {
 Task<bool> RangeLeases::acquire(FilePtr file, meta::ByteRange range, WritePattern pattern) {
   if (covers(*file, range)) co_return true;
   if (!should_use(*file)) co_return false;
-  const KernelTrust::HeldUp waits(kernel_, file->id());
   for (int attempt = 0; attempt < kRangeAttempts && should_use(*file); ++attempt) {
     while (file->range_lease.is_blocked()) co_await file->write_back.moved.wait();
     meta::AcquireRanges op{file->id(), range, pattern.predict()};

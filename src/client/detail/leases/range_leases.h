@@ -8,9 +8,9 @@ namespace claudefs::client {
 
 class RangeLeases {
  public:
-  RangeLeases(ClusterSession& session, LeaseCache& leases, ShardLeaders& leaders, KernelTrust& kernel,
+  RangeLeases(ClusterSession& session, LeaseCache& leases, ShardLeaders& leaders,
               WriteLeases& write_leases)
-      : session_(session), leases_(leases), leaders_(leaders), kernel_(kernel), write_leases_(write_leases) {}
+      : session_(session), leases_(leases), leaders_(leaders), write_leases_(write_leases) {}
 
   bool should_use(const OpenFile& file) const;
   // True if `range` may be buffered, and `file.attributes` has the current mode and flags. This holds only
@@ -26,7 +26,6 @@ class RangeLeases {
   ClusterSession& session_;
   LeaseCache& leases_;
   ShardLeaders& leaders_;
-  KernelTrust& kernel_;
   WriteLeases& write_leases_;
 };
 

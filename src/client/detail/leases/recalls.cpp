@@ -6,10 +6,6 @@ namespace claudefs::client {
 namespace {
 
 using namespace std::chrono_literals;
-constexpr runtime::Duration kKernelWithin = 5s;
-// Limit for the second notice about a file's pages. The kernel distrusts its attributes at once; before it
-// drops pages it may wait for requests that wait for us.
-constexpr runtime::Duration kKernelVoids = 20ms;
 
 using Wanted = Delegations::Wanted;
 Wanted reason_of(const meta::Recall& recall) {
@@ -17,26 +13,16 @@ Wanted reason_of(const meta::Recall& recall) {
   return recall.by_servers ? Wanted::by_servers : Wanted::to_change;
 }
 
-// A recall does not say whether the content will change. For a closed file the next open finds out.
-bool retain_pages(OpenFiles& files, KernelTrust& kernel, InodeId inode) {
-  const FilePtr file = files.find(inode);
-  const std::optional<u64> version = files.pages().of(inode);
-  if (!version || (file != nullptr && (file->handles != 0 || file->is_dirty()))) return false;
-  kernel.files().retain(inode, *version);
-  return true;
-}
-
 }  // namespace
 
 Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
-                 LeaseClock& clock, KernelTrust& kernel, OpenFiles& files, PurgeGuard& purge_guard,
+                 LeaseClock& clock, OpenFiles& files, PurgeGuard& purge_guard,
                  WriteLeases& write_leases, WriteBack& write_back, Delegations& held, Promises& promises,
                  InheritedLeases& inherited)
     : common_(common),
       session_(session),
       leases_(leases),
       clock_(clock),
-      kernel_(kernel),
       files_(files),
       purge_guard_(purge_guard),
       write_leases_(write_leases),
@@ -69,9 +55,8 @@ Task<Result<net::Reply>> Recalls::on_recall(net::Request request) {
 
 Task<void> Recalls::obey_and_catch_up(meta::Recall recall) {
   co_await inherited_.before_recall(recall.inode);
-  if (!recall.keep_read) co_await kernel_.forget_unlisted(recall.inode);
   co_await obey(recall);
-  co_await kernel_.catch_up();
+  co_await common_.cache->catch_up();
   common_.recorder.commit();  // a successor must not rely on the lease
 }
 
@@ -85,25 +70,31 @@ Task<void> Recalls::obey(meta::Recall recall) {
     if (recall.session != session_.id()) co_return;
   }
   const LeaseMode left = recall.keep_read ? LeaseMode::read : LeaseMode::none;
-  // A split locks this fragment, and then recalls the directory. A program that waits for the fragment would
-  // keep the kernel from dropping the directory's names.
   if (recall.by_servers && leases_.granted(recall.inode) == LeaseMode::write) {
-    co_await kernel_.let_names_run_out(recall.inode);
+    co_await common_.cache->prepare_split(recall.inode);
     if (recall.session != session_.id()) co_return;
   }
   for (;;) {
     if (leases_.granted(recall.inode) <= left) {
       if (left != LeaseMode::none) co_return;
-      co_await kernel_.forget_inherited(recall.inode);
+      co_await revoke_unheld(recall.inode);
       if (inherited_.exist) co_await purge_guard_.tell(recall.inode);  // recovery may not have got that far
       co_return;
     }
     if (!leases_.is_leaving(recall.inode)) break;
     co_await clock_.changed.wait();
   }
-  const bool writes = leases_.granted(recall.inode) == LeaseMode::write || kernel_.is_held_up(recall.inode);
+  const FilePtr file = files_.find(recall.inode);
+  const bool writes =
+      leases_.granted(recall.inode) == LeaseMode::write || (file != nullptr && file->writes_under_way != 0);
   if (!recall.keep_read && writes) write_leases_.written_elsewhere(recall.inode);
   co_await give_back(recall, reason_of(recall));
+}
+
+// The cache may rely on a lease that this process has left, or that a predecessor had.
+Task<void> Recalls::revoke_unheld(InodeId inode) {
+  co_await common_.cache->revoke(inode, Recalled::not_held);
+  common_.cache->on_lease_end(inode);
 }
 
 Task<Result<net::Reply>> Recalls::on_bulk_recall(net::Request request) {
@@ -128,18 +119,17 @@ Task<void> Recalls::return_idle(meta::RecallIdle recall, std::shared_ptr<meta::R
   const LeaseMode left = recall.keep_read ? LeaseMode::read : LeaseMode::none;
   for (const InodeId file : recall.files) {
     if (recall.session != session_.id()) break;
-    if (!recall.keep_read) co_await kernel_.forget_unlisted(file);
     if (!is_idle(file)) continue;
     const meta::Recall one{recall.session, file, recall.sequence, recall.term, recall.keep_read};
     leases_.void_older_grants(one);
     if (leases_.granted(file) > left)
       co_await give_back(one, Wanted::by_servers);  // a guess, so it shows no contention
     else if (left == LeaseMode::none)
-      co_await kernel_.forget_inherited(file);
+      co_await revoke_unheld(file);
     reply->returned.push_back(file);
     ++leases_.counts().returned_in_bulk;
   }
-  co_await kernel_.catch_up();
+  co_await common_.cache->catch_up();
   common_.recorder.commit();
 }
 
@@ -182,14 +172,11 @@ Task<void> Recalls::give_back(meta::Recall recall, Wanted wanted) {
   const SessionId session = session_.id();
   leases_.begin_leaving(inode);
   if (const FilePtr file = files_.find(inode)) file->only_ours = false;
-  // Do this while we still hold the lease: pages that a program has changed through a memory map come back as
-  // writes.
-  if (!recall.keep_read) co_await promises_.take_back(inode);
-  if (!recall.keep_read && !retain_pages(files_, kernel_, inode))
-    co_await kernel_.forget_content_within(inode, kKernelWithin);
-  // Names must go while lookups are still answered. A lookup that waits holds the directory's lock, and the
-  // kernel needs that lock to drop a name.
-  if (!recall.keep_read) co_await kernel_.forget_names(inode, leases_.knows_names(inode));
+  if (!recall.keep_read) {
+    co_await promises_.take_back(inode);
+    // Requests are still answered meanwhile: one that waits may hold a lock that the cache needs.
+    co_await common_.cache->revoke(inode, leases_.knows_names(inode) ? Recalled::held_with_names : Recalled::held);
+  }
   if (leases_.granted(inode) == LeaseMode::none || session != session_.id()) co_return;
   co_await leases_.end_uses(inode);
   for (;;) {
@@ -207,20 +194,10 @@ Task<void> Recalls::give_back(meta::Recall recall, Wanted wanted) {
     clock_.changed.notify_all();
     co_return;
   }
-  if (!CFS_MUTANT(invalidate_skipped)) {
-    // The kernel may have read pages since the first notice. Drop them before the recall is answered, since
-    // a mapping reaches them without a request.
-    if (!retain_pages(files_, kernel_, inode)) {
-      co_await kernel_.forget_content_within(inode, kKernelVoids);
-      kernel_.files().mark_stale(inode);  // those that are left
-    }
-    if (session != session_.id()) co_return;
-    kernel_.forget_attributes(inode);
-    kernel_.end_inheritance(inode);
-    leases_.drop(inode);
-  } else {
+  if (CFS_MUTANT(invalidate_skipped))
     leases_.keep(inode, leases_.granted(inode));
-  }
+  else
+    leases_.drop(inode);
   clock_.tick();
   clock_.changed.notify_all();
   co_await purge_guard_.tell(inode);

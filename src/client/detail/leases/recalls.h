@@ -14,7 +14,7 @@ namespace claudefs::client {
 class Recalls {
  public:
   Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
-          LeaseClock& clock, KernelTrust& kernel, OpenFiles& files, PurgeGuard& purge_guard,
+          LeaseClock& clock, OpenFiles& files, PurgeGuard& purge_guard,
           WriteLeases& write_leases, WriteBack& write_back, Delegations& held, Promises& promises,
           InheritedLeases& inherited);
 
@@ -31,6 +31,7 @@ class Recalls {
   Task<Result<net::Reply>> on_recall(net::Request request);
   Task<void> obey_and_catch_up(meta::Recall recall);
   Task<void> obey(meta::Recall recall);
+  Task<void> revoke_unheld(InodeId inode);
   Task<void> return_ranges(FilePtr file);
   Task<void> give_back(meta::Recall recall, Delegations::Wanted wanted);
   Task<Result<net::Reply>> on_bulk_recall(net::Request request);
@@ -41,7 +42,6 @@ class Recalls {
   ClusterSession& session_;
   LeaseCache& leases_;
   LeaseClock& clock_;
-  KernelTrust& kernel_;
   OpenFiles& files_;
   PurgeGuard& purge_guard_;
   WriteLeases& write_leases_;

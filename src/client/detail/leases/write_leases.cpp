@@ -9,18 +9,17 @@ constexpr int kRefusalsMax = 5;  // after that many, other clients want to write
 
 }  // namespace
 
-Task<Result<LeaseCache::Use>> WriteLeases::get(InodeId inode) {
+Task<Result<LeaseCache::Use>> WriteLeases::get(InodeId inode, IfShared if_shared) {
   if (promises_.has(inode)) co_await promises_.take_back(inode);
   if (leases_.held(inode) == LeaseMode::write) co_return leases_.use(inode);
-  const KernelTrust::HeldUp waits(kernel_, inode);
   const runtime::Instant began = common_.env.now();
   int refused = 0;
   for (int attempt = 0; attempt < kAcquireAttempts && refused < kRefusalsMax; ++attempt) {
+    while (if_shared == IfShared::acquire && leases_.is_leaving(inode)) co_await clock_.changed.wait();
     co_await leases_.settled(inode);
     if (leases_.held(inode) == LeaseMode::write) co_return leases_.use(inode);
-    // The client that recalls our lease may be waiting for these very bytes, if they come from a memory map.
-    // So this write must not wait for that client.
-    if (shared_.contains(inode, common_.env.now()) || leases_.is_leaving(inode)) co_return LeaseCache::Use();
+    if ((is_shared(inode) && if_shared == IfShared::do_without) || leases_.is_leaving(inode))
+      co_return LeaseCache::Use();
     meta::AcquireLease acquire;
     acquire.inode = inode;
     acquire.write = true;

@@ -3,7 +3,6 @@
 #include "base/mutant.h"
 #include "client/detail/loans/loan_table.h"
 #include "client/detail/recovery/records.h"
-#include "client/kernel_caches.h"
 #include "meta/nfs_locks.h"
 #include "meta/operations.h"
 #include "runtime/sync.h"
@@ -47,8 +46,7 @@ std::optional<Borrower::Found> find_attributes(LoanTable& table, runtime::Instan
   const bool used = use_loan(table, now, std::move(logged), [&](const FileLoan& file, LoggedUse& use) {
     found.inode.accessed = file.accessed;
     found.attributes_valid = use.attributes_valid = file.terms->trusted_until - now;
-    if (use.name)
-      found.name_valid = use.name_valid = std::min(use.name->place->terms->trusted_until - now, kNameTrusted);
+    if (use.name) found.name_valid = use.name_valid = use.name->place->terms->trusted_until - now;
     return file.due_reads == 0;
   });
   return used ? std::optional(std::move(found)) : std::nullopt;
@@ -242,7 +240,7 @@ Task<std::optional<ReadResult>> Borrower::read(Requester by, InodeId inode, Read
   logged.offset = read.offset;
   logged.bytes = std::min(read.length, size - std::min(size, read.offset));
   logged.is_short = logged.bytes < read.length;
-  logged.fills_pages = read.fills_pages;
+  logged.fills_cache = read.fills_cache;
   ReadResult result;
   if (logged.bytes != 0) {
     const u64 end = read.offset + logged.bytes;
@@ -272,6 +270,7 @@ bool Borrower::write(const Requester& by, InodeId inode, HandleId handle, u64 of
   owner_.check();
   if (data.empty() || offset > meta::kFileSizeMax || data.size() > meta::kFileSizeMax - offset) return false;
   LoggedUse logged{.kind = UseKind::write, .by = by, .file = table_->files.find(inode.value)};
+  logged.offset = offset;
   logged.bytes = data.size();
   Record record;
   if (table_->records && logged.file != nullptr && logged.file->is_for_writing)

@@ -125,9 +125,7 @@ bool Lender::is_plain(const Inode& inode) const {
                           file->failures.count != 0 || file->quota.may_be_there || file->range_lease.held ||
                           file->dropping_pages != 0 || file->attributes.data_version > inode.data_version))
     return false;
-  const KernelFiles& kernel = state_.kernel.files();
-  if (!kernel.is_tracked(inode.id)) return !user_->kernel_has(inode.id);
-  return kernel.is_current(inode, file != nullptr && file->handles != 0);
+  return user_->may_lend_file(inode, state_.files.is_being_written(inode));
 }
 
 Lender::Lent* Lender::lend_file(InodeId inode) {
@@ -145,7 +143,7 @@ Lender::Lent* Lender::lend_file(InodeId inode) {
   lent.file->terms = terms;
   lent.file->attributes = *leased;
   lent.file->accessed = leased->accessed;
-  lent.file->has_pages = state_.files.pages().of(inode) == leased->data_version;
+  lent.file->has_pages = state_.files.seen().of(inode) == leased->data_version;
   publish_access_time(*lent.file);
   note_extents(inode);
   table_->files.set(inode.value, lent.file);
@@ -161,7 +159,7 @@ bool Lender::lend_name(InodeId directory, const std::string& name, InodeId inode
   Lent* const lent = lend_file(inode);
   if (lent == nullptr || !user_->may_lend_name(directory, name, inode)) return false;
   if (const auto& old = lent->name) table_->names.erase(LoanTable::key_of(old->parent, old->name), old.get());
-  if (table_->records && !lent->known && !user_->kernel_has(inode)) {
+  if (table_->records && !lent->known && !user_->knows(inode)) {
     lent->known = table_->records->prepare(RecordKind::known_inode, inode.value);
     table_->records->publish(lent->known);
   }
@@ -174,7 +172,7 @@ bool Lender::lend_name(InodeId directory, const std::string& name, InodeId inode
 void Lender::lend_names(InodeId directory, const std::string& name) {
   const InodeId place = state_.fragments.place_of(directory, name);
   const std::optional<InodeId> inode = state_.leases.name(place, name);
-  if (!inode || state_.kernel.is_contended(place) || lend_place(place) == nullptr) return;
+  if (!inode || user_ == nullptr || !user_->may_lend_names(directory, place) || lend_place(place) == nullptr) return;
   Lent* const lent = &lent_[place];
   (void)lend_name(directory, name, *inode, *lent, true);
   std::size_t added = 0;
@@ -190,16 +188,13 @@ bool Lender::may_lend_for_writing(HandleId id, const Handle& handle) const {
   const OpenFile& file = *handle.file;
   const InodeId inode = file.id();
   const Inode* const leased = state_.leases.attributes(inode);
-  const KernelFiles& kernel = state_.kernel.files();
-  return leased != nullptr && state_.leases.held(inode) == LeaseMode::write && !file.has_cached_reads &&
+  return leased != nullptr && state_.leases.held(inode) == LeaseMode::write &&
          handle.flags.write && state_.files.check_may_change(id) && !state_.promises.has(inode) &&
          state_.leases.knows_no_capability(inode) && state_.leases.knows_no_set_id(inode) &&
          !meta::is_protected(*leased) && !meta::may_deny(*leased, meta::kShareWrite) &&
          file.changes.empty() && !file.range_lease.held && file.dropping_pages == 0 &&
          !file.dirty.appended_from() && state_.write_back.has_no_quota(file) &&
-         !kernel.may_zero_pages(inode) &&
-         (handle.flags.past_cache ? !kernel.may_have_pages(inode)
-                                  : kernel.writers_know_size(inode, state_.files.visible(file).size));
+         user_->may_lend_for_writing(id, inode);
 }
 
 // The credit grows with the bytes that are buffered. Their commit ends the loan, so no credit stays idle.
@@ -354,19 +349,23 @@ void Lender::apply(const LoggedUse& use) {
   CFS_PROBE(client_loan_used, "another reactor has answered a request from a loan");
   using Kind = LoggedUse::Kind;
   const InodeId inode = use.file->id;
-  LoanUse told{.by = use.by, .answered = use.at, .inode = inode, .bytes = use.bytes};
+  LoanUse told{.by = use.by, .answered = use.at, .inode = inode};
+  told.attributes_valid = use.attributes_valid;
+  told.offset = use.offset;
+  told.bytes = use.bytes;
+  told.is_write = use.kind == Kind::write;
+  told.fills_cache = use.fills_cache;
+  told.is_short = use.is_short;
   if (use.kind == Kind::lookup) {
     const NameLoan& name = *use.name;
-    if (state_.kernel.has_kernel())
-      state_.kernel.note_name(name.place->id, name.parent, name.name, use.name_valid);
     state_.scans.budget().use(ScanKind::lookup, inode);
     state_.names.note_link(inode, {name.parent, name.name});
     told.parent = name.parent;
+    told.place = name.place->id;
     told.name = &name.name;
     told.name_valid = use.name_valid;
   }
   if (use.kind == Kind::lookup || use.kind == Kind::attributes) {
-    if (state_.kernel.has_kernel()) state_.kernel.note_attributes(inode, use.attributes_valid);
     state_.scans.on_cached(ScanKind::stat, inode);
     ++state_.leases.counts().answered_here;
     if (!std::exchange(use.file->was_told, true)) told.attributes = &use.file->attributes;
@@ -392,17 +391,14 @@ void Lender::apply_open(const LoggedUse& use) {
   (void)state_.files.next_handle();
   OpenFile& file = *state_.files.adopt_handle(use.handle, inode, flags).file;
   file.attributes.accessed = std::max(file.attributes.accessed, use.file->accessed);
-  file.was_open_before = state_.files.pages().of(inode.id).has_value();
-  state_.files.pages().set(inode.id, inode.data_version);
-  if (file.handles == 1) state_.kernel.files().first_opened(inode);
+  file.was_open_before = state_.files.seen().of(inode.id).has_value();
+  state_.files.seen().set(inode.id, inode.data_version);
   ++state_.leases.counts().answered_here;
   publish_access_time(*use.file);  // a day may have passed
 }
 
 void Lender::apply_read(const LoggedUse& use) {
   FileLoan& loan = *use.file;
-  if (use.fills_pages) state_.kernel.files().give_pages(loan.id);
-  if (use.fills_pages && use.is_short) state_.kernel.files().note_short_read(loan.id, use.offset + use.bytes);
   if (use.content && !loan.has_ended) keep_content(loan, use.content);
   state_.reader.note_read_elsewhere(use.bytes);
   if (const Result<Handle*> handle = state_.files.find_handle(use.handle)) {
@@ -424,11 +420,9 @@ void Lender::apply_writes(Lent& lent) {
   if (writes.empty()) return;
   CFS_PROBE(client_lent_write_applied, "a write that another reactor has accepted joins the file's buffer");
   const FilePtr file = lent.written;
-  KernelFiles& kernel = state_.kernel.files();
   for (LentWrite& write : writes) {
     Handle& handle = state_.files.handles().at(write.handle);  // its close ends the loan
     const meta::ByteRange range{write.offset, write.data.size()};
-    if (!handle.flags.past_cache) kernel.give_pages(file->id());
     handle.pattern.note(range);
     file->writer = handle.writer;
     file->range_lease.useful = true;
@@ -436,7 +430,6 @@ void Lender::apply_writes(Lent& lent) {
     credit_ -= range.length;
     state_.write_back.add_to_buffer(*file, range.offset, std::move(write.data), false,
                                     std::move(write.record));
-    kernel.note_write(file->id(), range.offset + range.length);
   }
   buffered_.push_back(file);
   woken_->notify_all();

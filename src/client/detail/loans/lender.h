@@ -42,12 +42,12 @@ class Lender final : public Lending {
   // The parts of the client call these before they change what a loan relies on. Applying the uses may open
   // and close files, and adds the writes of that inode to its buffer. It starts no other work.
   void end_loan(InodeId inode) override;
-  void end_write_loan(InodeId inode);
+  void end_write_loan(InodeId inode) override;
   void end_write_loans();
   void end_all_loans();
   void abandon();  // the client is being destroyed
 
-  void note_size(InodeId inode, u64 size);  // that a reply gives to the kernel
+  void note_size(InodeId inode, u64 size) override;
   void note_access_time(InodeId inode);     // it has changed
   void note_extents(InodeId inode);         // more are known
 

@@ -90,7 +90,7 @@ struct LoggedUse {
   runtime::Duration attributes_valid{}, name_valid{};
   HandleId handle{};
   u64 offset = 0, bytes = 0;
-  bool is_short = false, fills_pages = false, was_due = false;
+  bool is_short = false, fills_cache = false, was_due = false;
   bool keep_access_time = false, execute = false;
   Record record = {};  // of an open or a release, until it is applied
 };

@@ -22,7 +22,7 @@ void Prefetcher::fetch_files_of(const meta::ReadDirectoryReply& page) {
     if (!entry.inode) continue;
     const Inode& inode = *entry.inode;
     const bool has_content =
-        inode.type == FileType::regular && inode.size != 0 && !files_.pages().of(inode.id);
+        inode.type == FileType::regular && inode.size != 0 && !files_.seen().of(inode.id);
     if (has_content && budget.credit(ScanKind::read) != 0 && to_read.size() < kMaxReadWindow &&
         inode.size <= kSmallFile - bytes) {
       budget.spend(ScanKind::read, inode.id);
@@ -40,7 +40,7 @@ void Prefetcher::fetch_files_of(const meta::ReadDirectoryReply& page) {
 void Prefetcher::on_found(const Inode& inode) {
   if (!is_small(inode)) return;
   // The chunks arrive while the kernel opens the file.
-  if (lookup_reads_.reads_each() && !files_.pages().of(inode.id) && gate_.is_free(qos::Resource::read))
+  if (lookup_reads_.reads_each() && !files_.seen().of(inode.id) && gate_.is_free(qos::Resource::read))
     (void)fetch_known(inode.id);
   lookup_reads_.note_lookup(inode.id);
 }
@@ -50,7 +50,7 @@ void Prefetcher::on_first_read(const OpenFile& file) {
   if (is_small(file.attributes) && !file.was_open_before) on_small_read(file.attributes);
   // The kernel may have the pages of a file that was open here. Then no read of it will come. But if it has
   // lost those of this file, it has most likely lost the next ones, too.
-  const auto is_uncached = [&](InodeId next) { return file.was_open_before || !files_.pages().of(next); };
+  const auto is_uncached = [&](InodeId next) { return file.was_open_before || !files_.seen().of(next); };
   std::vector<InodeId> unknown;
   for (const InodeId next : scans_.predict(ScanKind::read, file.id(), is_uncached, {reader_.budget(), 0}))
     if (!fetch_known(next)) unknown.push_back(next);

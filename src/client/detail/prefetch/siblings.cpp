@@ -79,7 +79,7 @@ void Prefetcher::fetch_siblings(InodeId place) {
   const u64 usual_bytes = extent_memory_of(last_read != nullptr ? *last_read : Inode());
   std::string cursor;
   leases_.names_in(place).visit(cursor, kMaxSiblings, [&](const std::string&, InodeId id) {
-    if (files_.pages().of(id) || budget.has(ScanKind::read, id)) return;  // a file with pages was open here
+    if (files_.seen().of(id) || budget.has(ScanKind::read, id)) return;  // a file with pages was open here
     // A listing omits the attributes of files that were being written then.
     if (leases_.granted(id) == LeaseMode::none) return request_extents(id, usual_bytes);
     const Inode* const file = leases_.attributes(id);

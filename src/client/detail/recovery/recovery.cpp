@@ -19,7 +19,6 @@ Task<void> refresh_open_file(State* state, FilePtr file) {
       file->attributes = reply->inode;
       file->extents.reset(reply->inode.data_version);
       file->unlinked = reply->inode.nlink == 0;
-      state->kernel.files().give_size(id, reply->inode.size, reply->inode.size, SizeReply::if_newest, false);
       state->recorder.file_changed(id);
     }
     // If the file is gone, its handles stay, and each use of them says so.
@@ -36,17 +35,12 @@ Task<void> release_dead_reserve(State* state, RecordStore::Found reserve) {
 
 }  // namespace
 
-Task<void> Recovery::run(std::vector<InodeId> kernel_has) {
-  std::vector<InodeId> open;
-  for (const auto& [inode, file] : state_.files.all()) open.push_back(inode);
-  std::erase_if(kernel_has, [this](InodeId inode) { return state_.files.find(inode) != nullptr; });
-  state_.kernel.inherit(open);
-  state_.kernel.inherit_closed(kernel_has);
+Task<void> Recovery::run() {
   inherited_.left.resolve = std::bind_front(&Recovery::resolve_pending, this);
   state_.replayer.start(std::exchange(inherited_, {}));
   state_.recorder.commit();
   state_.recorder.store().clear_damage();  // its consequences are recorded now
-  state_.scope.spawn(drop_kernel_caches());
+  state_.scope.spawn(revoke_inherited());
   for (InFlight& request : in_flight_) state_.scope.spawn(resolve(&request));
   for (RecordStore::Found& found : state_.recorder.store().take(RecordKind::allowance)) {
     const auto [shard, payers] = body_of<SavedAllowance>(found);
@@ -72,12 +66,10 @@ Task<void> Recovery::run(std::vector<InodeId> kernel_has) {
   state_.scope.spawn(expire_results());
 }
 
-Task<void> Recovery::drop_kernel_caches() {
-  const runtime::Instant names_expire = state_.env.now() + kNameTrusted + kJiffyRounding;
-  if (state_.kernel.has_kernel() && !CFS_MUTANT(recovery_leaves_kernel_attributes))
-    co_await state_.kernel.forget_all_attributes();
+Task<void> Recovery::revoke_inherited() {
+  if (!CFS_MUTANT(recovery_leaves_kernel_attributes)) co_await state_.cache->revoke_inherited_attributes();
   state_.inherited.attributes_dropped.set();
-  if (state_.kernel.has_kernel()) co_await state_.env.executor().sleep_until(names_expire);
+  co_await state_.cache->revoke_inherited_names();
   state_.inherited.names_expired.set();
 }
 

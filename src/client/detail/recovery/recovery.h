@@ -13,7 +13,7 @@ class Recovery {
   // Continues the session, and takes the records. After an error they are untouched.
   Task<Result<void>> begin();
   bool is_under_way() const { return is_under_way_; }
-  Task<void> run(std::vector<InodeId> kernel_has);  // FileSystem::recover()
+  Task<void> run();  // FileSystem::recover()
 
   // What a call has done in the dead process. Null: nothing. Asking keeps it until end_call().
   const SavedResult* result_of(CallId call) { return results_.empty() ? nullptr : find_result(call); }
@@ -59,7 +59,7 @@ class Recovery {
   const SavedResult* find_result(CallId call);
   Task<void> resolve(InFlight* request);
   Task<Result<Replayer::Resolved>> resolve_pending(Pending* pending);
-  Task<void> drop_kernel_caches();
+  Task<void> revoke_inherited();
   Task<void> refresh_open_files();
   Task<void> expire_results();
 

@@ -28,7 +28,6 @@ Task<Result<bool>> WriteBack::make_room(FilePtr file, u64 bytes, LeaseCache::Use
   if (!file->changes.empty()) co_await flush(file);
   co_await wait_for_room(file, bytes);
   if (bytes == 0 || quota_.is_enough(*file, bytes)) co_return true;
-  const KernelTrust::HeldUp waits(kernel_, file->id());
   const auto held = use != nullptr ? std::make_shared<LeaseCache::Use>(std::move(*use)) : nullptr;
   if (held) common_.scope.spawn(release_when_recalled(file->id(), held));
   bool may_buffer = true;
@@ -247,11 +246,9 @@ Task<Result<void>> WriteBack::flush_once(FilePtr file, FlushMode mode) {
   co_return written;
 }
 
-Task<Result<void>> WriteBack::write_through(HandleId handle, u64 offset, Buffer data, bool append,
-                                            bool mapped, CallId call) {
+Task<Result<void>> WriteBack::write_through(Write write) {
+  const HandleId handle = write.handle;
   const FilePtr file = co_await files_.file_of(handle);
-  const bool is_recalled = leases_.is_leaving(file->id()) || kernel_.is_inherited(file->id());
-  const KernelTrust::HeldUp waits(kernel_, file->id(), mapped && is_recalled);
   const ChangeLock lock = co_await lock_for_change(file);
   co_await flush_locked(file);
   CFS_PROBE(client_write_through, "a write waits for its commit: for a quota, or because others write too");
@@ -259,15 +256,18 @@ Task<Result<void>> WriteBack::write_through(HandleId handle, u64 offset, Buffer 
   const u64 before = file->attributes.data_version;
   for (;;) {
     if (session_.is_replaying()) co_await session_.replayed();
-    if (mapped && files_.divert_stale_pages(*file, offset, data)) co_return Result<void>();
+    if (write.is_cached && file->dropping_pages != 0) {
+      for (const DirtySet::Piece& piece : write.pieces) files_.divert_stale_pages(*file, piece.offset, piece.data);
+      co_return Result<void>();
+    }
     // After a wait the locks may be gone, and other clients may have written under theirs.
     (void)co_await files_.find_usable_handle(handle);
     co_await files_.check_may_change(handle);
-    if (append) offset = files_.visible(*file).size;
+    if (write.append) write.pieces.front().offset = files_.visible(*file).size;
     file->write_back.session = session_.id();
     file->write_back.is_one_write = true;
-    file->write_back.call = call;
-    file->flushing.write(offset, data, append);
+    file->write_back.call = write.call;
+    for (const DirtySet::Piece& piece : write.pieces) file->flushing.write(piece.offset, piece.data, write.append);
     file->written_at = session_.stamp();
     files_.recount(*file);
     Result<void> done = co_await committer_.commit_bytes(file, FlushMode::everything).result();

@@ -12,13 +12,12 @@ namespace claudefs::client {
 class WriteBack {
  public:
   WriteBack(Common common, ClusterSession& session, OpenFiles& files, LeaseCache& leases,
-            const ShardLeaders& leaders, KernelTrust& kernel, WriteLeases& write_leases, Delegations& held,
+            const ShardLeaders& leaders, WriteLeases& write_leases, Delegations& held,
             Allowances& allowances)
       : common_(common),
         session_(session),
         files_(files),
         leases_(leases),
-        kernel_(kernel),
         write_leases_(write_leases),
         held_(held),
         quota_(session, leaders, allowances),
@@ -33,10 +32,16 @@ class WriteBack {
   void add_to_buffer(OpenFile& file, u64 offset, Buffer data, bool append, Record lent = {});
   void schedule(const FilePtr& file);
   bool has_no_quota(const OpenFile& file) { return quota_.is_enough(file, meta::kFileSizeMax / 2); }
-  // Commits `data` alone before it returns. For files that several clients write, and where no quota is left
-  // to reserve: there the shard decides.
-  Task<Result<void>> write_through(HandleId handle, u64 offset, Buffer data, bool append, bool mapped,
-                                   CallId call);
+  struct Write {
+    HandleId handle;
+    std::vector<DirtySet::Piece> pieces = {};  // an append has one
+    bool append = false;
+    bool is_cached = false;  // see OpenFile::dropping_pages
+    CallId call = {};
+  };
+  // Commits it alone before it returns. For files that several clients write, and where no quota is left to
+  // reserve: there the shard decides.
+  Task<Result<void>> write_through(Write write);
 
   // Commits all that the file has buffered. Tries again after errors that may pass, for options.patience.
   Task<Result<void>> flush(FilePtr file) { return flush(std::move(file), FlushMode::everything); }
@@ -82,7 +87,6 @@ class WriteBack {
   ClusterSession& session_;
   OpenFiles& files_;
   LeaseCache& leases_;
-  KernelTrust& kernel_;
   WriteLeases& write_leases_;
   Delegations& held_;
   runtime::Instant behind_again_{};  // closes wait until then, because content could not be stored

@@ -62,9 +62,8 @@ bool WriteSpace::try_reserve() {
   return true;
 }
 
-Task<Result<void>> WriteSpace::reserve(InodeId inode) {
+Task<Result<void>> WriteSpace::reserve() {
   using Outcome = data::SpaceReservation::Outcome;
-  std::optional<KernelTrust::HeldUp> held_up;
   std::optional<runtime::Instant> refused_at;
   SpaceWait wait(state_.session, bytes_);
   for (bool is_blocked = false;;) {
@@ -78,7 +77,6 @@ Task<Result<void>> WriteSpace::reserve(InodeId inode) {
       co_return Result<void>();
     }
     CFS_PROBE(client_space_refused, "the nodes refuse to reserve space for a write");
-    if (!held_up) held_up.emplace(state_.kernel, inode);
     if (had_buffered) co_await store_buffered(&state_);
     if (!refused_at) {
       (void)co_await state_.held.flush().result();  // files that were just removed here may make space

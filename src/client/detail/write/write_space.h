@@ -18,7 +18,7 @@ class WriteSpace {
   // False if the nodes must be asked: call reserve().
   bool try_reserve();
   // If the nodes do not answer it succeeds without a reservation, and closes wait. Errors: no_space.
-  Task<Result<void>> reserve(InodeId inode);
+  Task<Result<void>> reserve();
 
  private:
   void accept(std::shared_ptr<data::ChunkIo> io);

@@ -4,6 +4,7 @@
 #include "access/fuse/detail/spread_device.h"
 #include "runtime/patient_device.h"
 #include "runtime/queued_device.h"
+#include "access/fuse/detail/negotiate.h"
 
 namespace claudefs::access::fuse {
 namespace detail::failover {
@@ -71,7 +72,7 @@ void Proxy::add_site(client::FileSystem& files) {
     options.probe = [this, &site] { return &site == &current() ? options_.probe() : nullptr; };
   site.files = &files;
   site.session = std::make_unique<Session>(env_, std::make_unique<SiteDevice>(*this, site), files, options);
-  if (!init_.empty()) site.session->take_over({.init = init_});
+  if (!init_.empty()) site.session->take_over({.init = init_, .maps_direct_descriptors = allows_direct_mmap(init_)});
   scope_.spawn(run_site(&site));
 }
 

@@ -1,4 +1,4 @@
-// The data versions that the kernel's cached pages may show.
+// The data version of each file as this client last opened it, or has changed it since.
 #pragma once
 
 #include <optional>
@@ -8,16 +8,15 @@
 
 namespace claudefs::client {
 
-class PageVersions {
+class SeenVersions {
  public:
   std::optional<u64> of(InodeId inode) const {
     const auto at = seen_.find(inode);
     return at == seen_.end() ? std::nullopt : std::optional(at->second);
   }
-  // Pages that the kernel reads from now on show `version`.
   void set(InodeId inode, u64 version) { seen_[inode] = version; }
   // This client has changed the content. `before` is the version that was known until then. If the version
-  // has moved by one, nobody else wrote in between, and the kernel's pages show what we wrote.
+  // has moved by one, nobody else wrote in between.
   void changed_here(InodeId inode, u64 before, u64 now) {
     const auto seen = seen_.find(inode);
     if (seen == seen_.end()) return;

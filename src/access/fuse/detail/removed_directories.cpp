@@ -1,5 +1,5 @@
-#include "access/fuse/detail/held_directories.h"
-
+// If another mount removes a directory while a program here has it open or works in it, it goes on existing
+// for that program, as on a local disk.
 #include "access/fuse/detail/context.h"
 #include "access/fuse/detail/newer.h"
 
@@ -30,10 +30,28 @@ Errc answer_in_removed(u32 opcode) {
   }
 }
 
+// Without links, and empty. Nothing if the kernel does not hold it.
+std::optional<client::Inode> as_removed(const Context& context, InodeId directory) {
+  const KernelInode* const known = context.kernel.find(directory);
+  const std::optional<Ownership> ownership = context.ownership_of(directory);
+  if (!ownership || !known->directory) return std::nullopt;
+  client::Inode out;
+  out.id = directory;
+  out.type = client::FileType::directory;
+  out.mode = ownership->mode;
+  out.uid = ownership->uid;
+  out.gid = ownership->gid;
+  out.accessed = known->directory->accessed;
+  out.modified = known->directory->modified;
+  out.changed = known->directory->changed;
+  out.born = known->directory->born;
+  return out;
+}
+
 }  // namespace
 
 Task<std::optional<client::Inode>> removed_elsewhere(Context& context, InodeId directory) {
-  const std::optional<client::Inode> held = context.held.removed(directory);
+  const std::optional<client::Inode> held = as_removed(context, directory);
   if (!held) co_return std::nullopt;
   const Result<client::Inode> now = co_await context.fs.get_attributes(directory).result();
   if (now || now.error().code != Errc::stale) co_return std::nullopt;

@@ -1,4 +1,4 @@
-#include "access/fuse/detail/dentry_table.h"
+#include "access/fuse/kernel/dentry_table.h"
 
 namespace claudefs::access::fuse::detail {
 

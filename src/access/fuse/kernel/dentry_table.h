@@ -5,7 +5,7 @@
 #include <optional>
 #include <unordered_map>
 
-#include "access/fuse/detail/directory_places.h"
+#include "access/fuse/kernel/directory_places.h"
 #include "runtime/env.h"
 
 namespace claudefs::access::fuse::detail {

@@ -9,7 +9,7 @@
 #include "base/ids.h"
 #include "runtime/env.h"
 
-namespace claudefs::client {
+namespace claudefs::access::fuse {
 
 class GivenNames {
  public:
@@ -39,4 +39,4 @@ class GivenNames {
   std::deque<Given> names_;  // the oldest comes first
 };
 
-}  // namespace claudefs::client
+}  // namespace claudefs::access::fuse

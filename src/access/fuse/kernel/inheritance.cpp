@@ -1,0 +1,98 @@
+// The rows across a handover or a crash. The kernel keeps what it has, and the leaders still count on the
+// leases under which it was given.
+#include "access/fuse/kernel/cache.h"
+#include "client/snapshot_inode.h"
+#include "meta/bulk_recall.h"
+#include "wire/codec.h"
+
+namespace claudefs::access::fuse {
+
+using runtime::Task;
+
+// A record has only the range of the copies, so a crash loses them.
+void KernelCache::record(InodeId inode, RecordFloor floor) {
+  const KernelInode* const known = options_.records ? find(inode) : nullptr;
+  if (known == nullptr || !known->written) return;
+  WrittenFile& file = *known->written;
+  const u64 size = floor == RecordFloor::always ? known->size.floor()
+                                                : std::min(known->size.floor(), file.recorded_floor);
+  const meta::ByteRange copies = file.origins.cached_copies();
+  if (size == file.recorded_floor && copies == file.recorded_copies) return;
+  file.recorded_floor = size;
+  file.recorded_copies = copies;
+  KernelState::WrittenFile saved{.inode = inode, .floor = size, .lacks_origins = true};
+  if (copies.length != 0)
+    saved.origins.push_back({.extent = {copies.offset, copies.length, {}}, .kind = PageOrigins::Kind::lost});
+  file.record = options_.records->put(client::RecordKind::written_file, wire::encode(saved));
+}
+
+void KernelCache::load(client::RecordStore& records, KernelState& state) {
+  // The kernel forgets an inode with its whole count, so any count that is too low will do.
+  for (const client::RecordStore::Found& found : records.take(client::RecordKind::known_inode))
+    state.known.push_back({InodeId{found.number()}, 1});
+  for (const client::RecordStore::Found& found : records.take(client::RecordKind::written_file))
+    if (auto saved = wire::decode<KernelState::WrittenFile>(found.body))
+      state.written.push_back(std::move(*saved));
+}
+
+// This process answers recalls for a while yet, so the next one cannot rely on the files' content.
+Task<void> KernelCache::hand_over(KernelState* state) {
+  std::vector<InodeId> written;
+  for (const auto& [inode, known] : rows_) {
+    if (known.lookups != 0) state->known.push_back({inode, known.lookups});
+    if (known.written) written.push_back(inode);
+  }
+  for (const InodeId inode : written) {
+    const Pinned known(*this, inode);
+    co_await freeze(inode, PageOrigins::kAll, Freeze::all);
+    if (!known->written) continue;
+    mark_stale(inode);
+    state->written.push_back({inode, known->size.floor(), known->written->origins.in(PageOrigins::kAll)});
+  }
+}
+
+void KernelCache::take_over(const KernelState& state) {
+  if (state.known.empty()) return;
+  names_.inherit();
+  row(fs_.volume().root).attributes_until = env_.now() + meta::kLeaseTrusted;
+  std::map<InodeId, const KernelState::WrittenFile*> written;
+  for (const KernelState::WrittenFile& file : state.written) written[file.inode] = &file;
+  for (const auto& [inode, lookups] : state.known) {
+    if (lookups_of(inode) != 0) continue;  // a crash may leave two records
+    add_lookups(inode, lookups);
+    if (meta::may_be_directory(inode) || client::is_in_snapshot(inode)) continue;
+    KernelInode& known = row(inode);
+    known.pages.on_fill();
+    known.pages.retain(std::nullopt);
+    const std::optional<client::OpenFileState> file = client_.open_file(inode);
+    if (!file) continue;
+    known.permissions.doubt();
+    (void)known.pages.mark_stale(std::nullopt);
+    if (file->writers != 0) {
+      const KernelState::WrittenFile* const saved = written[inode];
+      known.written = std::make_shared<WrittenFile>();
+      PageOrigins& origins = known.written->origins;
+      if (options_.merges_mappings && (saved == nullptr || saved->lacks_origins))
+        origins.set(PageOrigins::kAll, PageOrigins::Kind::file);
+      if (saved != nullptr) {
+        for (const PageOrigins::Piece& piece : saved->origins) origins.add(piece);
+        known.size.set_floor(saved->floor);
+      }
+      record(inode, RecordFloor::always);
+      if (origins.cached_copy_bytes() != 0) {
+        known.written->is_pinning = true;
+        scope_.spawn(keep_chunks(known.written));
+      }
+    }
+    scope_.spawn(invalidate_inherited(inode));
+  }
+}
+
+// A new leader would not know of the lease, and recall nothing.
+Task<void> KernelCache::invalidate_inherited(InodeId inode) {
+  const Pinned known(*this, inode);
+  co_await invalidate_stale(inode);
+  if (known->written) known->written->origins.drop_uncached();
+}
+
+}  // namespace claudefs::access::fuse
