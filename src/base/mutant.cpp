@@ -3,6 +3,7 @@
 #ifdef CLAUDEFS_MUTANTS
 
 #include <algorithm>
+#include <cstdio>
 
 namespace claudefs {
 namespace {
@@ -23,6 +24,9 @@ std::vector<Mutant*> Mutant::all() {
 bool Mutant::select(std::string_view name) {
   bool found = name.empty();
   for (Mutant* mutant : registered_mutants()) {
+    // `claudefs-sim mutants kill` requires this line. It bypasses the log, which many tests silence.
+    if (mutant->name_ == name && !mutant->on_)
+      std::fprintf(stderr, "mutant is on: %.*s\n", static_cast<int>(name.size()), name.data());
     mutant->on_ = mutant->name_ == name;
     found |= mutant->on_;
   }

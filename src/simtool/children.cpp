@@ -110,24 +110,32 @@ bool read_some(Child& child) {
 
 }  // namespace
 
-double processor_seconds_of(const std::vector<std::string>& command, bool& succeeded) {
+bool run_program(const std::vector<std::string>& command, const std::function<void(std::string_view)>& line) {
   std::vector<char*> words;
   for (const std::string& word : command) words.push_back(const_cast<char*>(word.c_str()));
   words.push_back(nullptr);
+  int ends[2];
+  if (::pipe2(ends, O_CLOEXEC) != 0) std::abort();
   const pid_t child = ::fork();
   if (child < 0) std::abort();
   if (child == 0) {
-    const int nowhere = ::open("/dev/null", O_WRONLY);
-    ::dup2(nowhere, 1);
-    ::dup2(nowhere, 2);
+    ::dup2(ends[1], 1);
+    ::dup2(ends[1], 2);
     ::execv(words[0], words.data());
     ::_exit(127);
   }
+  ::close(ends[1]);
+  std::FILE* const output = ::fdopen(ends[0], "r");
+  if (output == nullptr) std::abort();
+  char* text = nullptr;
+  std::size_t capacity = 0;
+  for (ssize_t length = 0; (length = ::getline(&text, &capacity, output)) > 0;)
+    line({text, static_cast<std::size_t>(length)});
+  std::free(text);
+  std::fclose(output);
   int status = 0;
-  rusage used{};
-  ::wait4(child, &status, 0, &used);
-  succeeded = WIFEXITED(status) && WEXITSTATUS(status) == 0;
-  return seconds_of(used.ru_utime) + seconds_of(used.ru_stime);
+  ::waitpid(child, &status, 0);
+  return WIFEXITED(status) && WEXITSTATUS(status) == 0;
 }
 
 void run_children(const ChildLimits& limits, const std::function<std::optional<ChildJob>()>& next,

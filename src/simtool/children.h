@@ -5,6 +5,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/ids.h"
@@ -36,8 +37,8 @@ struct ChildLimits {
 void run_children(const ChildLimits& limits, const std::function<std::optional<ChildJob>()>& next,
                   const std::function<bool(u64 number, const ChildResult&)>& done);
 
-// Runs a program to its end and discards its output. Sets `succeeded` if its status is 0. Returns its
-// processor time.
-double processor_seconds_of(const std::vector<std::string>& command, bool& succeeded);
+// Runs a program to its end, and passes each line of its standard output and error to `line`, with the
+// newline. Returns whether its status is 0.
+bool run_program(const std::vector<std::string>& command, const std::function<void(std::string_view)>& line);
 
 }  // namespace claudefs::simtool

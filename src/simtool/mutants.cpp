@@ -1,7 +1,6 @@
 #include <algorithm>
 
 #include <cstdio>
-#include <filesystem>
 
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
@@ -10,6 +9,7 @@
 #include "base/probe.h"
 #include "simtool/children.h"
 #include "simtool/commands.h"
+#include "simtool/mutant_tests.h"
 #include "simtool/totals.h"
 #include "simtool/worker.h"
 #include "simulator/damage_drill.h"
@@ -23,8 +23,7 @@ namespace {
 // are in the consensus core, whose own simulation finds them much faster.
 struct UnitTest {
   std::string_view prefix, program, filter;
-  // True: the test gets the mutant's name in CLAUDEFS_MUTANT and must fail. False: the test switches the
-  // mutant on itself and fails if the mutant is not noticed.
+  // See MutantTest. A wrong value leaves the mutant alive.
   bool fails_with_it = false;
 };
 constexpr UnitTest kUnitTests[] = {
@@ -277,7 +276,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_exchange_leaves_old_inode", "test_client", "HeldInodesTest.an_exchange_in_*", true},
     {"client_believes_old_listing", "test_client", "NamesAheadTest.a_listing_that_*", true},
     {"overdue_leases_prolonged", "test_client",
-     "LeasesTest.who_owes_a_lease_when_it_is_fenced_trusts_no_other_either"},
+     "LeasesTest.who_owes_a_lease_when_it_is_fenced_trusts_no_other_either", true},
     {"reclaims_for_ever", "test_client", "LeasesTest.leaders_that_follow_each_other_closely_lose_no_client",
      true},
     {"old_waits_count", "test_meta", "LockWaits.*", true},
@@ -286,9 +285,9 @@ constexpr UnitTest kUnitTests[] = {
      "LeasesTest.a_lock_is_free_when_its_holder_has_called_close", true},
     {"client_misses_released_lock", "test_client", "LeasesTest.nobody_sleeps_through_the_release_of_a_lock",
      true},
-    {"client_believes_guessed_path", "test_client", "ResolveTest.*"},
+    {"client_believes_guessed_path", "test_client", "ResolveTest.*", true},
     {"fenced_waits_for_leases", "test_client",
-     "LeasesTest.a_late_request_of_an_old_session_waits_for_no_lease"},
+     "LeasesTest.a_late_request_of_an_old_session_waits_for_no_lease", true},
     {"fenced_session_reads", "test_client", "FencedUnawareTest.*", true},
     {"fenced_transaction_skips_recalls", "test_client",
      "LeasesTest.a_transaction_for_a_fenced_session_changes_nothing_that_others_hold", true},
@@ -476,30 +475,6 @@ struct Killed {
   }
 };
 
-Killed run_unit_test(const std::string& name, const UnitTest& test) {
-  Killed out;
-  const std::string filter =
-      test.filter.ends_with('/') ? std::string(test.filter) + name : std::string(test.filter);
-  // The test programs of this build are in the same directory as this program.
-  const std::filesystem::path program =
-      std::filesystem::read_symlink("/proc/self/exe").parent_path() / test.program;
-  out.how = fmt::format("{} --gtest_filter={}", test.program, filter);
-  if (!std::filesystem::exists(program)) {
-    out.how += fmt::format(" (not built: ninja -C build/sim {})", test.program);
-    return out;
-  }
-  std::vector<std::string> command{"/usr/bin/prlimit", "--cpu=unlimited", program.string(), "--gtest_brief=1",
-                                   "--gtest_filter=" + filter};
-  out.seconds = processor_seconds_of(command, out.killed);
-  if (!test.fails_with_it || !out.killed) return out;
-  bool passes = false;
-  command[1] = fmt::format("--cpu={:.0f}", 30 + 20 * out.seconds);  // a bug may show as work without end
-  command.insert(command.begin(), {"/usr/bin/env", "CLAUDEFS_MUTANT=" + name});
-  out.seconds += processor_seconds_of(command, passes);
-  out.killed = !passes;
-  return out;
-}
-
 // If a seed fails without the mutant too, it proves nothing.
 bool passes_without(WorkItem item, const WorkLimits& limits) {
   item.mutant.clear();
@@ -569,10 +544,24 @@ Killed hunt_by_damage(const std::string& name, const KillOptions& options) {
   return out;
 }
 
-Killed kill(const std::string& name, const KillOptions& options) {
-  if (is_by_damage(name)) return hunt_by_damage(name, options);
-  const UnitTest* test = unit_test_of(name);
-  return test != nullptr ? run_unit_test(name, *test) : hunt(name, options);
+void kill_each(const std::vector<std::string>& names, const KillOptions& options,
+               const std::function<void(const std::string&, const Killed&)>& done) {
+  std::vector<MutantTest> tests;
+  std::vector<std::string> hunted;
+  for (const std::string& name : names) {
+    if (const UnitTest* test = is_by_damage(name) ? nullptr : unit_test_of(name))
+      tests.push_back({name, std::string(test->program),
+                       std::string(test->filter) + (test->filter.ends_with('/') ? name : ""),
+                       test->fails_with_it});
+    else
+      hunted.push_back(name);
+  }
+  run_mutant_tests(tests, jobs_or_cores(options.jobs),
+                   [&](const std::string& name, const MutantVerdict& verdict) {
+                     done(name, {.killed = verdict.killed, .seconds = verdict.seconds, .how = verdict.how});
+                   });
+  for (const std::string& name : hunted)
+    done(name, is_by_damage(name) ? hunt_by_damage(name, options) : hunt(name, options));
 }
 
 }  // namespace
@@ -594,15 +583,14 @@ int kill_mutants(const KillOptions& options) {
     return 2;
   }
   for (const std::string& name : names)
-    if (!Mutant::select(name)) {
+    if (std::ranges::count(Mutant::all(), name, &Mutant::name) == 0) {
       fmt::print(stderr, "there is no mutant '{}'; see claudefs-sim mutants list\n", name);
       return 2;
     }
   nlohmann::json table = nlohmann::json::array();
   std::vector<double> times;
   unsigned alive = 0;
-  for (const std::string& name : names) {
-    const Killed killed = kill(name, options);
+  kill_each(names, options, [&](const std::string& name, const Killed& killed) {
     alive += !killed.killed;
     times.push_back(killed.seconds);
     if (options.json)
@@ -615,7 +603,7 @@ int kill_mutants(const KillOptions& options) {
       fmt::print("{:40} {} {:7.1f} core-s, {}\n", name, killed.killed ? "killed" : "ALIVE ", killed.seconds,
                  killed.killed || killed.seeds == 0 ? killed.by() : fmt::format("{} seeds", killed.seeds));
     std::fflush(stdout);
-  }
+  });
   if (options.json) fmt::print("{}\n", table.dump(2, ' ', false, nlohmann::json::error_handler_t::replace));
   std::sort(times.begin(), times.end());
   fmt::print(options.json ? stderr : stdout, "{} mutants, {} killed, median {:.1f} core-seconds\n",
