@@ -9,7 +9,8 @@ import sys
 import time
 
 from bad_cluster import UGLY, one_line
-from lib import IS_ROOT, Failure, Skip, call, check, claudefs, kill_group, kill_mount, living, must, tail, wait_for
+from lib import (IS_ROOT, Failure, Skip, call, check, check_timing, claudefs, kill_group, kill_mount, living, must,
+                 tail, wait_for)
 
 
 def flags(v):
@@ -160,7 +161,8 @@ def unreachable(v):
     started = time.monotonic()
     one_line(v.claudefs("mount", "127.0.0.1:31987", where, "--cluster", other, "--timeout", "4", limit=30), "31987|cluster|node")
     took = time.monotonic() - started
-    check(3 < took < 15, "mount with --timeout 4 gave up after %.1f s" % took)
+    check(took > 3, "mount with --timeout 4 gave up after %.1f s" % took)
+    check_timing(took < 15, "mount with --timeout 4 gave up after %.1f s" % took)
     check(not os.path.ismount(where), "a failed mount left a mount")
     one_line(v.claudefs("status", "--cluster", other, limit=60), "answer|reach")
     # Somebody who does not know the cluster's secret.

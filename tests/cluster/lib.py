@@ -25,6 +25,8 @@ import urllib.request
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
 IS_ROOT = os.geteuid() == 0
+SEED = int(os.environ.get("TEST_SEED", "1"))  # run --seed
+TIMED = bool(os.environ.get("TEST_TIMED"))  # run --timed
 
 
 def claudefs():
@@ -67,6 +69,14 @@ def release(variable):
 def check(condition, text):
     if not condition:
         raise Failure(text)
+
+
+def check_timing(condition, text):
+    """For a bound that a busy machine can break: a longest pause, or a lowest rate. Only `run --timed` enforces it."""
+    if TIMED:
+        check(condition, text)
+    elif not condition:
+        note("slow: " + text)
 
 
 def note(text):

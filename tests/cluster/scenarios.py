@@ -15,6 +15,14 @@ class Scenario:
     limit: int  # seconds, at the quick and default sizes
     gate: bool | list[str]  # whether ./check runs it, or which of its steps
 
+    def uses(self, name: str) -> bool:
+        """Whether its file, or a file of steps that it imports, imports this name from lib."""
+        path = Path(__file__).with_name(f"test_{self.name}.py")
+        modules = re.findall(r"^(?:from|import) (?!test_)(\w+)", path.read_text(), re.M)
+        files = [path, *(path.with_name(f"{module}.py") for module in modules)]
+        pattern = re.compile(rf"^from lib import (\([^)]*|.*)\b{name}\b", re.M)
+        return any(pattern.search(file.read_text()) for file in files if file.exists())
+
 
 def load(path: Path) -> Scenario:
     """Does not import the file: its code runs only in the scenario's own process."""

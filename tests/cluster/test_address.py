@@ -12,7 +12,8 @@ import sys
 import threading
 import time
 
-from lib import IS_ROOT, Failure, Skip, call, check, claudefs, clean_environment, is_at_newest_level, must, note, tail, wait_for
+from lib import (IS_ROOT, Failure, Skip, call, check, check_timing, claudefs, clean_environment, is_at_newest_level,
+                 must, note, tail, wait_for)
 
 SCENARIO = {"area": "nfs", "limit": 420, "gate": False}
 
@@ -257,7 +258,7 @@ def take_over(what, nodes, watch, client, harm, mend):
     mend(holder)
     note("%s: %s has the address after %.1f s; longest wait of a client %.1f s; the copy %s, done after %.1f s" % (
         what, taker.name, taken, longest, "was under way" if under_way else "had ended", copied))
-    check(longest < 15, "%s: a client waited for %.1f s" % (what, longest))
+    check_timing(longest < 15, "%s: a client waited for %.1f s" % (what, longest))
     check(not watch.errors, "; ".join(watch.errors[:3]))
     return longest
 

@@ -4,7 +4,7 @@ import sys
 import time
 
 import trees
-from lib import HERE, Playground, check, must, note, wait_for
+from lib import HERE, Playground, check, check_timing, must, note, wait_for
 
 SCENARIO = {"area": "client", "limit": 180, "gate": False}
 
@@ -41,7 +41,8 @@ def run(context):
     seconds = context.pick(10, 30, 60)
     operations, slowest = load(bases, os.path.join(context.work, "report"), seconds)
     note("%d operations in %d s, the slowest %.2f s" % (operations, seconds, slowest))
-    check(operations > WORKERS * seconds / 2, "only %d operations in %d s" % (operations, seconds))
+    check(operations >= WORKERS, "only %d operations" % operations)
+    check_timing(operations > WORKERS * seconds / 2, "only %d operations in %d s" % (operations, seconds))
     time.sleep(2)  # the attribute cache is a second old at most
     count = trees.compare(*bases)
     pg.umount(second)

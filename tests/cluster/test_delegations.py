@@ -8,7 +8,7 @@ import socket
 import subprocess
 import time
 
-from lib import Skip, check, free_ports, guest_command, kill_group, metrics, note, tail, wait_for
+from lib import Skip, check, check_timing, free_ports, guest_command, kill_group, metrics, note, tail, wait_for
 from test_nfs import Gateway, exported_cluster
 
 SCENARIO = {"area": "nfs", "limit": 300, "gate": False}
@@ -155,7 +155,7 @@ def stands_still(guest, tree, own):
         times.append(time.monotonic() - began)
     guest.signal(signal.SIGCONT)
     note("while the guest stands still, changes of its files take %.1f and %.1f s" % tuple(times))
-    check(times[0] < 9 and times[1] < 2, "a guest that stands still holds others up")
+    check_timing(times[0] < 9 and times[1] < 2, "a guest that stands still holds others up")
     wait_for(lambda: guest.do("cat /mnt/one /mnt/two") == "newnew", REST + 8, "a guest that sees what it missed")
     check(figure(own, "delegations") == 0, "it still has something")
 

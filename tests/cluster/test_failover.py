@@ -10,7 +10,7 @@ import sys
 import time
 
 import crash_writer
-from lib import HERE, Playground, Prober, check, kill_group, note, wait_for
+from lib import HERE, Playground, Prober, check, check_timing, kill_group, note, wait_for
 
 SCENARIO = {"area": "nodes", "limit": 300, "gate": False}
 
@@ -78,7 +78,7 @@ def one_kill(pg, work, turn):
     steps = end_writers(pg, jobs)
     check(not probed["errors"], "operations failed when node %d died: %s" % (node, probed["errors"][:5]))
     check(probed["operations"] > 20, "only %d operations were probed" % probed["operations"])
-    check(probed["longest_gap"] <= LONGEST_GAP, "node %d, leader of %d shards, was killed: %.2f s without an operation; at most %.0f s is allowed" % (
+    check_timing(probed["longest_gap"] <= LONGEST_GAP, "node %d, leader of %d shards, was killed: %.2f s without an operation; at most %.0f s is allowed" % (
         node, led, probed["longest_gap"], LONGEST_GAP))
     shutil.rmtree(base)
     note("kill %d: node %d, leader of %d shards: longest gap %.2f s in %d operations; %d acknowledged steps there" % (

@@ -6,7 +6,7 @@ import shutil
 from pathlib import Path
 from typing import Any
 
-from lib import Playground, Skip, check, claudefs, guest_command, mount_metrics, must, noise
+from lib import ROOT, Playground, Skip, check, claudefs, guest_command, mount_metrics, must, noise
 
 SCENARIO = {"area": "client", "limit": 900, "gate": False}
 
@@ -80,7 +80,7 @@ def here(work: str) -> str:
 
 
 def records(_: str) -> None:
-    tests = Path(claudefs()).with_name("test_net")
+    tests = Path(ROOT, "build/sim/bin/test_net")
     if not tests.exists():
         raise Skip(f"{tests} is not built")
     said = in_guest("--bring", str(tests), "--", "sh", "-c",

@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from lib import ROOT, Failure, Playground, check, noise, wait_for
+from lib import ROOT, Failure, Playground, check, check_timing, noise, wait_for
 from test_libraries import library_directory
 from test_tier_policy import volume
 
@@ -130,7 +130,7 @@ def killed_nodes(pg: Playground) -> str:
                 if killed and count == expected:
                     break
                 check(began < end, f"{count} hits without node {node}")
-    check(longest < 10, f"a get with a deadline of 2 s took {longest:.1f} s")
+    check_timing(longest < 10, f"a get with a deadline of 2 s took {longest:.1f} s")
     check(cache.put(["late"], [b"x"]) == [False], "a put succeeds without a quorum")
     pg.start(1)
     pg.start(2)

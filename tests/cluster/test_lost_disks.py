@@ -9,7 +9,7 @@ import shutil
 import threading
 import time
 
-from lib import Playground, check, mib, note, wait_for
+from lib import Playground, check, check_timing, mib, note, wait_for
 from test_devices import compare, write
 
 SCENARIO = {"area": "disks", "limit": 300, "gate": False}
@@ -164,6 +164,6 @@ def run(context):
     in_quick_turns(pg, context.pick(6, 15, 60))
     not_whole_without_metadata(pg)
     pg.fsck()
-    check(load.slowest < HELD_UP, "a file took %.1f s: a lost disk holds up those who write" % load.slowest)
+    check_timing(load.slowest < HELD_UP, "a file took %.1f s: a lost disk holds up those who write" % load.slowest)
     return "%d disks lost, one after the other; %d files and %d reads right, slowest %.1f s; whole again after %.1f s at most" % (
         len(order), len(load.done), load.reads, load.slowest, max(took))

@@ -9,8 +9,8 @@ import subprocess
 import time
 
 from bad_cluster import one_line
-from lib import (IS_ROOT, Playground, Skip, call, check, children_of, claudefs, clean_environment, free_ports, living,
-                 must, read_page, state_of, stop_process, tail, wait_for)
+from lib import (IS_ROOT, Playground, Skip, call, check, check_timing, children_of, claudefs, clean_environment,
+                 free_ports, living, must, read_page, state_of, stop_process, tail, wait_for)
 
 SCENARIO = {"area": "client", "limit": 120, "gate": ["again_at_once", "fstab", "ordinary_user", "busy", "metrics", "queues"]}
 
@@ -333,7 +333,8 @@ class Mounting:
         mount = ["mount", self.pg.address(1), where, "--cluster", self.pg.cluster_file, "--metrics", "off", "--timeout"]
         done = self.claudefs(*mount, "2")
         one_line(done, "cluster", code=1)
-        check(1 < done.seconds < 5, "mount --timeout 2 took %.1f s" % done.seconds)
+        check(done.seconds > 1, "mount --timeout 2 took %.1f s" % done.seconds)
+        check_timing(done.seconds < 5, "mount --timeout 2 took %.1f s" % done.seconds)
         killed = subprocess.Popen([claudefs()] + mount + ["300"], env=self.env, stderr=subprocess.DEVNULL)
         background = wait_for(lambda: children_of(killed.pid), 10, "the background process of a mount", 0.02)
         killed.kill()

@@ -7,7 +7,8 @@ import os
 import subprocess
 import time
 
-from lib import HOST_ROOT, IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, guest_command, kill_group, must, note, tail, wait_for
+from lib import (HOST_ROOT, IS_ROOT, Playground, Skip, call, check, check_timing, claudefs, clean_environment,
+                 guest_command, kill_group, must, note, tail, wait_for)
 from test_nfs import Rival, export
 
 SCENARIO = {"area": "nfs", "limit": 420, "gate": False}
@@ -218,7 +219,7 @@ def run(context):
     tree.locks(20, fcntl.LOCK_UN)
     took = tree.hear(guest, "has 20", 20)
     note("the NFS client has the lock %.1f s after the mount gave it back" % took)
-    check(took < 10, "the NFS client was not called: it had the lock only after %.1f s" % took)
+    check_timing(took < 10, "the NFS client was not called: it had the lock only after %.1f s" % took)
     node = moves(pg, node, tree)
     tree.tell("give 0")
     tree.hear(guest, "gave 0", 60)

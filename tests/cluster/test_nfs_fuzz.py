@@ -2,7 +2,7 @@
 import os
 import sys
 
-from lib import Skip, call, check, guest_command, note, tail
+from lib import SEED, Skip, call, check, guest_command, note, tail
 from test_kerberos import HOST_PROGRAMS
 from test_nfs import Gateway, exported_cluster
 from test_nfs_work import OPTIONS
@@ -13,7 +13,7 @@ SCENARIO = {"area": "nfs", "limit": 900, "gate": False}
 FUZZ = r"""
 mkdir $h/mnt/local; there mkfs.ext4 -q /dev/lab/nvme0; there mount /dev/lab/nvme0 /mnt/local
 mount_nfs proto=tcp,port=PORT,retry=0,lookupcache=none,{options} server.test:/default/tree
-there {python} -B {posix}/fuzz /mnt/nfs /mnt/local --nfs {version} --processes 1 --length 200 --operations 1000000000 --seconds {seconds}
+there {python} -B {posix}/fuzz /mnt/nfs /mnt/local --nfs {version} --processes 1 --length 200 --operations 1000000000 --seconds {seconds} --seed {seed}
 """
 
 
@@ -24,7 +24,8 @@ def run(context):
     gateway = Gateway(pg).start()
     seconds = context.pick(30, 150, 900)
     for version in context.only or ("3", "4.2"):
-        script = FUZZ.format(options=OPTIONS[version], python=sys.executable, posix=POSIX, version=version, seconds=seconds)
+        script = FUZZ.format(options=OPTIONS[version], python=sys.executable, posix=POSIX, version=version, seconds=seconds,
+                             seed=SEED)
         done = call(guest_command("--timeout", str(seconds + 200), "--share", "/:/host:ro", "--nvme", "1G", "--", "sh", "-c",
                                   HOST_PROGRAMS + script.replace("PORT", str(gateway.port))), seconds + 260)
         check(done.code == 0, "NFS %s: exit %d\n%s%s" % (version, done.code, tail(done.out, 6000), tail(done.err)))

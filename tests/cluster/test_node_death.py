@@ -4,7 +4,7 @@ import subprocess
 import time
 
 import trees
-from lib import Failure, Playground, Prober, check, kill_group, note, tail, wait_for
+from lib import Failure, Playground, Prober, check, check_timing, kill_group, note, tail, wait_for
 
 SCENARIO = {"area": "nodes", "limit": 420, "gate": False}
 
@@ -58,5 +58,5 @@ def run(context):
     for node in range(1, pg.nodes + 1):  # and all of it is still there when everybody is back
         trees.compare(source, os.path.join(pg.mount, "copy-%d" % node))
     pg.fsck()
-    check(max(gaps) <= LONGEST_GAP, "longest time without an operation: %.2f s; at most %.0f s is allowed" % (max(gaps), LONGEST_GAP))
+    check_timing(max(gaps) <= LONGEST_GAP, "longest time without an operation: %.2f s; at most %.0f s is allowed" % (max(gaps), LONGEST_GAP))
     return "longest gap %.2f s, full redundancy after %.1f s at most" % (max(gaps), max(repairs))

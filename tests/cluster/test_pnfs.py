@@ -7,7 +7,7 @@ import signal
 import threading
 import time
 
-from lib import Skip, call, check, free_ports, guest_command, metrics, note, tail, wait_for
+from lib import Skip, call, check, check_timing, free_ports, guest_command, metrics, note, tail, wait_for
 from test_nfs import Gateway, exported_cluster
 
 SCENARIO = {"area": "nfs", "limit": 300, "gate": False}
@@ -129,7 +129,8 @@ def survives(tree, gateways, seconds, what, lose, bring_back):
     note("a server %s: %s" % (what, out.strip()))
     longest = [float(time) for time in re.findall(r"longest:? ([\d.]+)", out)]
     # What the lost server was writing is free after 4 s. An emulated guest on a busy machine adds some: the note above says how long it took.
-    check(len(longest) == 7 and count > 3 and max(longest) < 20, "the guest stood still for %s s" % longest)
+    check(len(longest) == 7 and count > 3, "the guest wrote %d files, and reported these pauses: %s" % (count, longest))
+    check_timing(max(longest) < 20, "the guest stood still for %s s" % longest)
 
 
 def run(context):

@@ -2,10 +2,9 @@
 import os
 import re
 import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
 
-from lib import ROOT, Playground, check, must, note, tail, call
+from lib import ROOT, SEED, Playground, check, must, note, tail, call
 
 SCENARIO = {"area": "client", "limit": 600, "gate": True}
 
@@ -36,9 +35,9 @@ def run(context):
     if context.size != "quick":
         note("the other way round: " + suite(second, pg.mount, limit=300))
     sides = (pg.mount, local, "--second", second)
-    figures = fuzz(context, *sides, *context.pick(["--seed", "1"], [], []))  # only the larger sizes search fresh seeds
+    figures = fuzz(context, *sides, "--seed", str(SEED))
     with ThreadPoolExecutor() as pool:
-        seeds = [str(int(time.time()) + 100_000 * number) for number in range(context.pick(0, 2, 2))]
+        seeds = [str(SEED + 100_000 * (number + 1)) for number in range(context.pick(0, 2, 2))]
         for said in pool.map(lambda seed: fuzz(context, *sides, "--shared", "--seed", seed), seeds):
             note("in shared folders: " + said)
     return "%s; fuzzer: %s" % (passed, figures)

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from lib import Playground, call, check, claudefs, clean_environment, must, noise, note, wait_for
+from lib import Playground, call, check, check_timing, claudefs, clean_environment, must, noise, note, wait_for
 
 SCENARIO = {"area": "admin", "limit": 600, "gate": ["throttles", "recall"]}
 
@@ -82,6 +82,11 @@ def measure(workload: Workload, mounts: list[str]) -> tuple[float, float]:
     return sum(amount for amount, _ in seen) / seconds, sorted(took for _, took in seen)[len(seen) * 99 // 100]
 
 
+def check_near_cap(share: float) -> None:
+    check(share < 1.1, "that is over 10 % above the cap")
+    check_timing(share > 0.9, "that is over 10 % below the cap")
+
+
 def throttles(pg: Playground, mounts: list[str]) -> None:
     """Checks only the upper bound, which also holds on a busy machine."""
     admin(pg, "qos set --tenant a --max-write 1MiB")
@@ -98,7 +103,7 @@ def caps(pg: Playground, mounts: list[str]) -> None:
     for (workload, cap), count in itertools.product(((writes, 4 * MIB), (reads, 6 * MIB), (mode_changes, 100)), (1, 8)):
         share = measure(workload, mounts[:count])[0] / cap
         note(f"{workload.__name__} from {count} mounts: {share:.3f} of the cap")
-        check(0.9 < share < 1.1, "that is not within 10 %")
+        check_near_cap(share)
     admin(pg, "qos clear --tenant a")
 
 
@@ -111,7 +116,7 @@ def minimum(pg: Playground, flooding: list[str], mount: str) -> None:
         share = measure(writes, [mount])[0] / (6 * MIB)
         after = measure(synced_writes, [mount])[1]
     note(f"{share:.3f} of the minimum; p99 {before * 1000:.0f} ms without QoS, {after * 1000:.0f} with")
-    check(share > 0.9, "the minimum does not hold")
+    check_timing(share > 0.9, "the minimum does not hold")
     admin(pg, "qos clear --tenant b")
     admin(pg, "qos clear --total")
 
@@ -157,7 +162,7 @@ def released_client(pg: Playground, executable: str) -> None:
         must(["sh", "-ec", script], 120, cwd=top)
         share = seconds / (time.monotonic() - began)
         note(f"a released client, `{script}`: {share:.3f} of the cap")
-        check(0.9 < share < 1.1, "that is not within 10 %")
+        check_near_cap(share)
 
     def why() -> str:
         return call([claudefs(), "why", "--cluster", pg.cluster_file], env=clean_environment(pg.work)).out

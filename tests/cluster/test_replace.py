@@ -12,8 +12,8 @@ from pathlib import Path
 
 import trees
 from bad_cluster import one_line
-from lib import (IS_ROOT, Failure, Playground, call, check, claudefs, clean_environment, living, must, note,
-                 stop_process, tail, wait_for)
+from lib import (IS_ROOT, Failure, Playground, call, check, check_timing, claudefs, clean_environment, living, must,
+                 note, stop_process, tail, wait_for)
 
 SCENARIO = {"area": "client", "limit": 300, "gate": True}
 
@@ -208,8 +208,7 @@ def under_load(context, pg):
         compare_log(os.path.join(mount, "log"), count)
         trees.compare(tree, os.path.join(mount, "copy"))
     note("%d lines; commands took %s s" % (count, " ".join("%.1f" % s for s in seconds)))
-    if longest > PAUSE_MOST:
-        raise Failure("programs stood still for %.2f s" % longest)
+    check_timing(longest <= PAUSE_MOST, "programs stood still for %.2f s" % longest)
     return "longest pause %.2f s" % longest
 
 

@@ -8,7 +8,7 @@ import shutil
 import subprocess
 import time
 
-from lib import Playground, call, check, claudefs, clean_environment, note, wait_for
+from lib import Playground, call, check, check_timing, claudefs, clean_environment, note, wait_for
 from test_lost_disks import HELD_UP, Load, read_all
 
 SCENARIO = {"area": "disks", "limit": 300, "gate": True}
@@ -97,7 +97,7 @@ def run(context):
     load.check("at the end")
     read_all(pg, load, 2)
     pg.fsck()
-    check(load.slowest < HELD_UP, "a file took %.1f s: a lost disk holds up those who write" % load.slowest)
+    check_timing(load.slowest < HELD_UP, "a file took %.1f s: a lost disk holds up those who write" % load.slowest)
     pg.destroy()
     note("the loss was noticed after %.1f s" % noticed)
     return "%d files and %d reads right, slowest %.1f s; all made anew %.1f s after a disk was lost" % (

@@ -13,7 +13,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 from gateway import Gateway
-from lib import IS_ROOT, Playground, Skip, call, check, claudefs, must, noise, wait_for
+from lib import IS_ROOT, Playground, Skip, call, check, check_timing, claudefs, must, noise, wait_for
 from site_tools import check_equal, conflicts, pair_status, wait_for_sync, write_files
 from snapshot_tools import admin, new_volume, refused
 
@@ -166,7 +166,7 @@ def churn(a, b):
             (one / "temporary").rename(one / str(name))
         if time.time() > began + 20:
             ages += [time.time() - float((two / name).read_text()) for name in ("0", "1")]
-    check(max(ages) < 20, f"replication falls behind, by {max(ages):.0f} s")
+    check_timing(max(ages) < 20, f"replication falls behind, by {max(ages):.0f} s")
     check_equal(a, b)
     return f"at most {max(ages):.1f} s behind"
 

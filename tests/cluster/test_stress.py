@@ -11,7 +11,7 @@ import time
 
 import test_concurrency
 import test_posix
-from lib import Playground, Skip, call, check, kill_group, tail
+from lib import SEED, Playground, Skip, call, check, kill_group, tail
 
 SCENARIO = {"area": "client", "limit": 900, "gate": False}
 
@@ -87,7 +87,7 @@ def dbench(pg, seconds):
 def fuzzer(pg, mounts, local, seconds):
     def work():
         done = call([sys.executable, "-B", os.path.join(test_posix.POSIX, "fuzz"), mounts[0], local, "--second", mounts[1], "--operations", "1000000000",
-                     "--seconds", str(seconds)], 2 * seconds + GRACE)
+                     "--seconds", str(seconds), "--seed", str(SEED)], 2 * seconds + GRACE)
         check(done.code == 0, "tests/posix/fuzz: exit %d\n%s%s" % (done.code, tail(done.out, 6000), tail(done.err)))
         return re.search(r"\d+ operations.*", done.out).group(0)
 

@@ -1,6 +1,6 @@
 """Any one process of a mount is killed, and its programs notice only a pause.
 
-SURVIVAL_SEED chooses operations and delays, and SURVIVAL_KILLS the kills of each step under load. Timing is not
+`run --seed` chooses operations and delays, and SURVIVAL_KILLS the kills of each step under load. Timing is not
 repeatable.
 """
 import contextlib
@@ -25,7 +25,7 @@ from unittest import mock
 import exercisers
 import wl_apps
 from killed_mounts import CAN_RESEND, PATIENCE, Killer, Mount, has_ended
-from lib import (HERE, IS_ROOT, Failure, Playground, Skip, call, check, claudefs, enter_own_mounts, guest_command,
+from lib import (HERE, IS_ROOT, SEED, Failure, Playground, Skip, call, check, claudefs, enter_own_mounts, guest_command,
                  kill_mount, must, noise, tail, wait_for)
 from snapshot_tools import snapshot
 from test_consistency import Run
@@ -641,8 +641,7 @@ def run_step(step, pg, setup):
 def run(context):
     enter_own_mounts()
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-    seed = 1 if context.size == "quick" else random.randrange(10**9)
-    setup = SimpleNamespace(seed=int(os.environ.get("SURVIVAL_SEED") or seed),
+    setup = SimpleNamespace(seed=SEED,
                             kills=int(os.environ.get("SURVIVAL_KILLS") or context.pick(8, 60, 250)),
                             files=context.pick(24, 200, 200), operations=context.pick(200, 2000, 2000),
                             seconds=context.pick(6, 15, 15))
