@@ -1,4 +1,4 @@
-// Runs every fuzz target on its committed corpus, which tools/fuzz writes. A finding crashes the program.
+// Runs every fuzz target on its corpus, which tools/fuzz-corpora writes. A finding crashes the program.
 // usage: replay_corpus DIRECTORY
 #include <cstdio>
 #include <fstream>
