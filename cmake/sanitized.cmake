@@ -1,3 +1,10 @@
+# `replay_corpus` runs the fuzz targets on their corpora. In the preset `asan`, all of its modules are sanitized.
+get_property(fuzz_objects GLOBAL PROPERTY CLAUDEFS_FUZZ_OBJECTS)
+if(CLAUDEFS_SANITIZE AND fuzz_objects)
+  add_executable(replay_corpus EXCLUDE_FROM_ALL ${CMAKE_SOURCE_DIR}/tests/corpus/replay.cpp)
+  target_link_libraries(replay_corpus PRIVATE ${fuzz_objects})
+endif()
+
 # The gate's sanitizers, in the preset `sim`. A second build of everything would take too long, so only these modules
 # are compiled again. They replace the plain ones in `test_asan_MODULE` and in `replay_corpus`; target `sanitized`.
 if(NOT CLAUDEFS_MUTANTS OR NOT CLAUDEFS_UNITY OR CLAUDEFS_SANITIZE)
@@ -32,6 +39,5 @@ foreach(module ${CLAUDEFS_SANITIZED_MODULES})
   claudefs_link_sanitized(test_asan_${module} ${libraries})
 endforeach()
 
-get_property(fuzz_objects GLOBAL PROPERTY CLAUDEFS_FUZZ_OBJECTS)
 add_executable(replay_corpus EXCLUDE_FROM_ALL ${CMAKE_SOURCE_DIR}/tests/corpus/replay.cpp)
 claudefs_link_sanitized(replay_corpus ${fuzz_objects})

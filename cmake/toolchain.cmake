@@ -30,11 +30,6 @@ endif()
 add_compile_definitions(CLAUDEFS_VERSION="${PROJECT_VERSION}")
 if(CLAUDEFS_SANITIZE)
   add_compile_options(-fsanitize=${CLAUDEFS_SANITIZE} -fno-sanitize-recover=all -DCLAUDEFS_SANITIZED=1)
-  if(NOT CLAUDEFS_SANITIZE STREQUAL "undefined")
-    # These checks stand at every access to a member and take a quarter of the build. The preset `ubsan` has them, for
-    # `./check full`. AddressSanitizer stops at a null pointer as well.
-    add_compile_options(-fno-sanitize=null,alignment,object-size,vptr,function)
-  endif()
   if(CMAKE_CXX_COMPILER_ID STREQUAL Clang AND CMAKE_BUILD_TYPE STREQUAL Debug)
     # The checks triple the code. LLVM's fast instruction selector shortens the build, and keeps every check.
     # Its fast register allocator omits reloads in optimised landing pads, which every cold read passes.

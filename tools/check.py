@@ -2,7 +2,9 @@
 
   ./check               the gate: a fixed set that every change must pass
   ./check quick         the gate without real clusters
-  ./check full [AREA]   everything else, or one area of it; all of it takes hours
+  ./check full          the gate and all other fixed tests; takes hours, and resumes if the commit is the same
+  ./check full AREA     one of its parts, or the cluster scenarios of one area
+  ./check nightly       searches for new faults, from fresh seeds; see tools/nightly
   ./check PART...       these parts, and the builds that they need
 
 Each part's output is kept in build/check/PART.log. CLAUDEFS_RELEASES names a directory with earlier releases:
@@ -22,11 +24,14 @@ import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
-from check_parts import FULL, GATE, RELEASES, Part
+from check_parts import AREAS, FULL, GATE, NIGHTLY, RELEASES, Part
+from check_results import MODIFIED, Result, append_result, current_commit, latest_results
 
 ROOT = Path(__file__).resolve().parent.parent
 LOGS = ROOT / "build/check"
-PARTS = {part.name: part for part in GATE + FULL}
+RESULTS = LOGS / "results.jsonl"
+PARTS = {part.name: part for part in GATE + FULL + AREAS + NIGHTLY}
+GROUPS = {"full": GATE + FULL, "nightly": NIGHTLY}
 # Linux may share the CPU among sessions first. Then only the session's own nice value makes it yield.
 LOWER_PRIORITY = "echo 19 2>/dev/null >/proc/self/autogroup; renice -n 19 $$ >/dev/null; "
 NOTICE = re.compile(r"^(?:skipped: |failed: |not judged to the end: ).*", re.M)
@@ -63,14 +68,36 @@ def environment(options: argparse.Namespace) -> dict[str, str]:
 class Run:
     """Runs parts in order, in a foreground lane and two background lanes, so that no core is idle."""
 
-    def __init__(self, parts: list[Part], options: argparse.Namespace) -> None:
-        self.parts = parts
+    def __init__(self, options: argparse.Namespace) -> None:
         self.keep_going = options.keep_going
         self.env = environment(options)
-        self.arguments = [f"--allow-skip={pattern}" for pattern in expected_skips() + options.allow_skip]
+        self.allowed_skips = expected_skips() + options.allow_skip
+        self.arguments = [f"--allow-skip={pattern}" for pattern in self.allowed_skips]
+        self.commit = current_commit(ROOT)
+        if options.executable:
+            self.mark_modified()
+        self.resumes = options.parts == ["full"] and not options.again
+        self.earlier = {name: result for name, result in latest_results(RESULTS).items()
+                        if self.resumes and result.applies_to(self.commit, self.allowed_skips)}
+        selected = select(options.parts)
+        remaining = with_needs({part.name for part in selected if not self.passed_earlier(part.name)})
+        self.parts = [part for part in remaining if not (options.executable and part.name == "build")]
+        self.reused = [self.earlier[part.name] for part in selected if part not in remaining]
         self.verdicts: dict[str, Future[str]] = {}
         self.seconds: dict[str, float] = {}
         self.stopped = threading.Event()
+
+    def mark_modified(self) -> None:
+        self.commit = self.commit.removesuffix(MODIFIED) + MODIFIED
+
+    def passed_earlier(self, name: str) -> bool:
+        return name in self.earlier and self.earlier[name].verdict == "passed"
+
+    def record(self, part: Part, verdict: str) -> None:
+        if current_commit(ROOT) != self.commit:  # later parts may use what this one has built
+            self.mark_modified()
+        append_result(RESULTS, Result(part.name, self.commit, verdict, round(self.seconds.get(part.name, 0)),
+                                      time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()), self.allowed_skips))
 
     def run_command(self, part: Part, command: str) -> bool:
         """The output goes through a file: a server that outlives the command would keep a pipe open."""
@@ -79,7 +106,8 @@ class Run:
             output.seek(0, os.SEEK_END)
             script = LOWER_PRIORITY + command if part.background else command
             process = subprocess.Popen(["bash", "-o", "pipefail", "-c", script, "check", *self.arguments],
-                                       env=self.env, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                                       env=self.env | {"PASSED": str(LOGS / f"{part.name}.passed")},
+                                       stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                                        start_new_session=part.background)
             while process.returncode is None:
                 with contextlib.suppress(subprocess.TimeoutExpired):
@@ -114,9 +142,13 @@ class Run:
             log.write_text("skipped: CLAUDEFS_RELEASES is not set\n")
             return "skipped"
         print(f"\n== {part.name}{' (in the background)' if part.background else ''}: {part.summary}", flush=True)
+        if part.name not in self.earlier:
+            (LOGS / f"{part.name}.passed").unlink(missing_ok=True)
+        self.record(part, "started")  # if this process dies, no older result describes the part or its `.passed`
         began = time.monotonic()
         verdict = self.run_commands(part)
         self.seconds[part.name] = time.monotonic() - began
+        self.record(part, verdict)
         if part.background:
             print(f"\n== {part.name}: {verdict}\n{log.read_text(errors='replace')}", flush=True)
         return verdict
@@ -132,35 +164,58 @@ class Run:
         """Prints the summary. Returns whether the run has passed."""
         verdicts = {name: future.result() for name, future in self.verdicts.items()}
         print()
+        for result in self.reused:
+            print(f"{result.seconds:6.0f} s  {result.part:13} passed earlier, at {result.ended}")
         for name, verdict in verdicts.items():
             print(f"{self.seconds.get(name, 0):6.0f} s  {name:13} {verdict}")
             for notice in NOTICE.findall((LOGS / f"{name}.log").read_text(errors="replace")):
                 print(f"            {notice[:200]}")
         print(f"{seconds:6.0f} s  in all")
         failed = [name for name, verdict in verdicts.items() if verdict not in ("passed", "skipped")]
-        if failed:
+        if failed and self.resumes and not self.commit.endswith(MODIFIED):
+            print("to continue: ./check full")
+        elif failed:
             seeded = any("$SEED" in command for name in failed for command in PARTS[name].commands)
             print(f"to continue: ./check {' '.join(failed)}" + (f" --seed {self.env['SEED']}" if seeded else ""))
         passed, skipped = (list(verdicts.values()).count(verdict) for verdict in ("passed", "skipped"))
+        passed += len(self.reused)
         print(f"check: {passed} passed, {len(failed)} failed" + (f", {skipped} skipped" if skipped else ""))
         return not failed
+
+
+def with_needs(names: set[str]) -> list[Part]:
+    """A build runs again even if it has passed, because its directory may have served another commit since."""
+    for part in reversed(PARTS.values()):
+        if part.name in names:
+            names = names.union(part.needs)
+    return [part for part in PARTS.values() if part.name in names]
 
 
 def select(names: list[str]) -> list[Part]:
     if names == ["quick"]:
         return [part for part in GATE if part.name not in ("releases", "cluster")]
-    wanted = set(names) - {"full"} or {part.name for part in (FULL if names else GATE)}
+    wanted = set(names) - set(GROUPS) or {part.name for name in names for part in GROUPS[name]}
     if unknown := wanted - set(PARTS):
         sys.exit(f"check: there is no part {min(unknown)}; there are: {', '.join(PARTS)}")
-    for part in reversed(PARTS.values()):
-        if part.name in wanted:
-            wanted.update(part.needs)
-    return [part for part in PARTS.values() if part.name in wanted]
+    return with_needs(wanted or {part.name for part in GATE})
+
+
+def show_results() -> int:
+    """The status is 0 if the full check has passed on the current commit."""
+    results, commit = latest_results(RESULTS), current_commit(ROOT)
+    for result in (results[name] for name in PARTS if name in results):
+        print(f"{result.seconds:6} s  {result.part:13} {result.verdict:8} {result.commit:21} {result.ended}")
+    passed = {name for name, result in results.items()
+              if result.verdict == "passed" and result.applies_to(commit, result.allowed_skips)}
+    missing = [part.name for part in GROUPS["full"] if part.name not in passed]
+    print(f"the full check of {commit} " + (f"lacks: {' '.join(missing)}" if missing else "has passed"))
+    return 1 if missing else 0
 
 
 def parse() -> argparse.Namespace:
     listing = "\n\n".join(title + "".join(f"\n  {part.name:13} {part.summary}" for part in parts)
-                          for title, parts in (("parts of the gate:", GATE), ("areas of `full`:", FULL)))
+                          for title, parts in (("parts of the gate:", GATE), ("further parts of `full`:", FULL),
+                                               ("areas of its scenarios:", AREAS), ("parts of `nightly`:", NIGHTLY)))
     parser = argparse.ArgumentParser(prog="./check", description=__doc__, epilog=listing, usage="./check [PART...]",
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     add = parser.add_argument
@@ -169,19 +224,22 @@ def parse() -> argparse.Namespace:
     add("-n", "--dry-run", action="store_true", help="print the commands and run nothing")
     add("--allow-skip", action="append", default=[], metavar="REGEX", help="accept skips whose reason matches")
     add("--executable", metavar="FILE", help="test this claudefs and leave out the part `build`")
-    add("--search-hours", type=float, default=0.5, metavar="H", help="full: time for random searches (default 0.5)")
-    add("--seed", type=int, default=random.randrange(10**5, 10**9), help="full: the first seed (default: random)")
+    add("--again", action="store_true", help="full: also run the parts that have passed on this commit")
+    add("--results", action="store_true", help="print each part's last commit, result and time, and run nothing")
+    add("--search-hours", type=float, default=0.5, metavar="H", help="nightly: the time of each search (default 0.5)")
+    add("--seed", type=int, default=random.randrange(10**5, 10**9), help="nightly: the first seed (default: random)")
     return parser.parse_intermixed_args()
 
 
 def main() -> int:
     options = parse()
-    parts = [part for part in select(options.parts) if not (options.executable and part.name == "build")]
+    if options.results:
+        return show_results()
+    run, began = Run(options), time.monotonic()
     if options.dry_run:
-        print("\n".join(f"{part.name}: {command}" for part in parts for command in part.commands))
+        print("\n".join(f"{part.name}: {command}" for part in run.parts for command in part.commands))
         return 0
     LOGS.mkdir(parents=True, exist_ok=True)
-    run, began = Run(parts, options), time.monotonic()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):  # foreground commands get it through the group
         signal.signal(number, lambda *_: run.stopped.set())
     run.run_all()

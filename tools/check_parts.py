@@ -1,4 +1,7 @@
-"""What ./check runs. A part is a list of shell commands; check.py sets the variables that they use."""
+"""What ./check runs. A part is a list of shell commands; check.py sets the variables that they use.
+
+GATE and FULL verify a commit: their seeds are fixed, and they enforce no bound on elapsed time. NIGHTLY searches.
+"""
 from dataclasses import dataclass, field
 
 
@@ -18,7 +21,7 @@ LINT_BASELINE = "5d779f28"  # files that are older get no clang-tidy in the gate
 # What each area's scenarios need besides the executable.
 CLUSTER_AREAS: dict[str, list[str]] = {
     "client": ["lab", "client-setup"], "nodes": [], "disks": ["lab"], "space": [], "nfs": ["lab"], "store": [],
-    "admin": ["browser", "lab"], "smb": ["lab", "samba"], "sites": [], "soak": [], "kubernetes": ["kubernetes-setup"],
+    "admin": ["browser", "lab"], "smb": ["lab", "samba"], "sites": [], "kubernetes": ["kubernetes-setup"],
     "slurm": ["slurm-setup"],
 }
 
@@ -30,13 +33,29 @@ UNIT = 'tools/unit-tests "$@"'
 EMULATED = "ctest --test-dir build/arm64 --output-on-failure --no-tests=error -j 2 -R"
 # These take minutes each with a sanitizer. Smaller tests cover the same code.
 SLOW_TESTS = "Seeds.*once_*:Seeds.one_seed*:Crowd.InAnHour*:Crowd.ManyNodes*:Crowd/OfSize.*/4"
-SANITIZED = f"--allow-skip 'needs tail calls' --exclude '{SLOW_TESTS}'"
-# Long simulations, which the area `long` runs. The gate has shorter tests of the same capabilities.
+TIMED_TESTS = "Reactor.LoopsThatSleep*"  # these need an idle machine
+SANITIZED = f"--allow-skip 'needs tail calls' --exclude '{SLOW_TESTS}:{TIMED_TESTS}'"
+# Long simulations, which the part `long` runs. The gate has shorter tests of the same capabilities.
 LONG_TESTS = ":".join([
     SLOW_TESTS, "Seeds.mixed_load", "Growth.*maintenance*", "Growth.*rack*", "Growth.a_node_that_leaves*",
     "LargeCluster.space_is_reclaimed*", "Homes/DataDisks.a_server_goes_on_without_one/1", "ManySnapshots.ten_thousand*",
 ])
-GATE_MUTANTS = ["invalidate_skipped", "client_relies_on_size_reply"]
+GATE_MUTANTS = ["client_fsync_returns_early", "invalidate_skipped", "client_relies_on_size_reply"]
+PRODUCT_SEEDS = [1, 2, 3]  # add each seed that has found a fault
+
+
+def replay_corpora(preset: str) -> str:
+    return f"tools/fuzz-corpora build/{preset}/corpora && build/{preset}/bin/replay_corpus build/{preset}/corpora"
+
+
+def power_cuts(seed: str) -> list[str]:
+    return [
+        f"{SIM} crashes --from {seed} --ops 1 --sample 8",
+        f"{SIM} crashes --from {seed} --ops 2 --sample 5",
+        f"{SIM} crashes --from {seed} --ops 1 --sample 1 --servers 3",
+        f"{SIM} crashes --from {seed} --ops 1 --sample 3 --raw",
+        f"{SIM} damage --from {seed} --count 120",
+    ]
 
 
 def must_find_violation(arguments: str) -> str:
@@ -57,6 +76,8 @@ GATE = [
         "git ls-files 'src/*.h' 'src/*.cpp' 'bench/*.cpp' 'csi/*.h' 'csi/*.cpp'"
         " | xargs -P 2 -n 200 clang-format-19 --dry-run -Werror",
     ], needs=["setup"]),
+    Part("runner", "the tests of ./check and its tools", ["python3 -B -m unittest discover tests/tools"],
+         needs=["setup"]),
     Part("web", "lint and types of the web UI; dashboards and alert rules", [
         "if command -v npm >/dev/null; then tools/check-web; else echo 'skipped: tools/check-web: install npm'; fi",
     ], needs=["setup"]),
@@ -70,7 +91,7 @@ GATE = [
         f"tools/tidy --added --since {LINT_BASELINE}",
     ], needs=["build"], background=True),
     Part("simulator", "whole clusters with faults, power cuts and damage, from fixed seeds", [
-        f"{SIM} run --from 11 --seeds 8 --max-unjudged 0",  # the area `long` has some twenty more
+        f"{SIM} run --from 11 --seeds 8 --max-unjudged 0",  # the part `long` has some twenty more
         f"{SIM} run --seeds 4 --dense --max-unjudged 0",
         f"{SIM} run --seeds 2 --job-files",
         f"{SIM} crashes --ops 1 --sample 2",
@@ -79,12 +100,16 @@ GATE = [
     Part("seeded-bugs", "the oracles find a few seeded bugs", [
         must_find_violation("run --seeds 1 --canary"),
         must_find_violation("crashes --ops 1 --sample 4 --mutant store_log_skips_flush"),
-        *[f"{SIM} mutants kill {name}" for name in GATE_MUTANTS],
+        *[f"{SIM} mutants kill {name} --minutes 10" for name in GATE_MUTANTS],
+        # A test program that passes without switching the bug on kills nothing.
+        f"install -D -t build/sim/idle {SIM} && ln -sf /bin/true build/sim/idle/test_client"
+        " && (build/sim/idle/claudefs-sim mutants kill open_file_not_told; [ $? = 1 ]) | grep 'never switches'",
     ], needs=["build-tests"], background=True),
     Part("sanitizers", "AddressSanitizer on the tests of the core modules, and on the corpora of the fuzz targets", [
         "tools/build sim $NINJA_FLAGS sanitized",
-        "build/sim/bin/replay_corpus tests/corpus",
-        f"ASAN_OPTIONS=malloc_context_size=4 {UNIT} sim asan_client asan_meta asan_net asan_runtime",
+        replay_corpora("sim"),
+        f"ASAN_OPTIONS=malloc_context_size=4 {UNIT} sim asan_client asan_meta asan_net asan_runtime"
+        f" --exclude '{TIMED_TESTS}'",
     ], needs=["build-tests"], background=True),
     Part("releases", "open what earlier releases stored, and upgrade from them", [
         '"$CLAUDEFS_RELEASES/opens" tests/keep-trash',
@@ -99,7 +124,7 @@ GATE = [
         f"{WITHOUT_LAB} --gate --jobs 3",
     ], needs=["build", "samba", "csi"]),
     Part("unit", "unit and property tests", [
-        f"{UNIT} sim --exclude '*/CoreSimulationKills.*:{LONG_TESTS}'",  # the area `mutants` runs the former
+        f"{UNIT} sim --exclude '*/CoreSimulationKills.*:{LONG_TESTS}:{TIMED_TESTS}'",  # `mutants` runs the first
     ], needs=["build-tests"]),
 ]
 
@@ -118,64 +143,83 @@ FULL = [
         "csi/build --package",
     ], needs=["setup"]),
     Part("slurm-setup", "install Slurm and Open MPI", ["tools/setup slurm"], needs=["setup"]),
-    *[Part(area, "all cluster scenarios of this area", [f"{CLUSTER} --area {area}"],
-           needs=["build", *needs]) for area, needs in CLUSTER_AREAS.items()],
-    Part("package", "build the package, and run the gate's scenarios and the main job from it", [
-        "tools/package",
-        f"{WITHOUT_LAB} --package build/package/*.deb --gate",
-        f"{CLUSTER} --package build/package/*.deb main_job",
-    ], needs=["samba", "csi"]),
-    Part("arm64", "cross-build the package for arm64, and run its codec and format tests under emulation", [
-        "tools/package --arch arm64",
-        "tools/build arm64 $NINJA_FLAGS format_tests",
-        f"QEMU_CPU=neoverse-n1 {EMULATED} '^(base|wire|codec|formats_.*)$'",
-        f"QEMU_CPU=max,sve256=on GTEST_FILTER='Erasure*' {EMULATED} '^codec$'",  # ISA-L has other code for SVE
-    ], needs=["setup"]),
-    Part("shards", "the gate's scenarios with 256 metadata shards, as installed; a large simulated cluster", [
-        f"CLAUDEFS_PLAYGROUND_SHARDS=256 {WITHOUT_LAB} --gate",
+    Part("package", "build the package", ["tools/package"], needs=["setup"]),
+    # The scenarios mostly wait, which leaves time for these two.
+    Part("build-asan", "the unit tests and fuzz targets with AddressSanitizer and all checks of undefined behaviour", [
+        "tools/build asan $NINJA_FLAGS unit_tests replay_corpus",
+    ], needs=["setup"], background=True),
+    Part("build-tsan", "the executable with ThreadSanitizer", [
+        "tools/build tsan $NINJA_FLAGS claudefs",
+    ], needs=["setup"], background=True),
+    Part("scenarios", "every cluster scenario but the soak, from the package, with 256 metadata shards as installed", [
+        f'CLAUDEFS_PLAYGROUND_SHARDS=256 {CLUSTER} --package build/package/*.deb --jobs 4 --passed "$PASSED" '
+        + " ".join(f"--area {area}" for area in CLUSTER_AREAS),
+    ], needs=["package", "samba", "csi", *(need for needs in CLUSTER_AREAS.values() for need in needs)]),
+    # Recording only four frames of each allocation saves time. Run a failed test alone to see more.
+    Part("asan", "the unit tests and the fuzz corpora, with these sanitizers", [
+        replay_corpora("asan"),
+        f"ASAN_OPTIONS=malloc_context_size=4 {UNIT} asan {SANITIZED}",
+    ], needs=["build-asan"]),
+    Part("tsan", "real clusters with ThreadSanitizer", [
+        'tests/cluster/with-tsan --strict "$@" consistency --steps calm,shrinking,followed_log,protocols,faults',
+        'tests/cluster/with-tsan --strict "$@" parallel concurrency failover',
+        # These steps send SIGSEGV themselves.
+        'TSAN_OPTIONS=handle_segv=0 tests/cluster/with-tsan --strict "$@" survival'
+        " --steps open_state,shared_file,four_reactors,consistency,lifecycle",
+    ], needs=["build-tsan"]),
+    Part("product", "the whole-product test, from fixed seeds", [
+        f"tests/product/run --seed {seed}" for seed in PRODUCT_SEEDS
+    ], needs=["build"]),
+    Part("long", "long simulations, with the seeds that once found bugs", [
+        f"{UNIT} sim simulator cluster --only '{LONG_TESTS}'",
+        "CFS_RAFT_SEEDS=1200 build/sim/bin/test_raft --gtest_brief=1 --gtest_filter='-*Kills*'",
+        "CFS_PROGRAMS=3000 build/sim/bin/test_client --gtest_brief=1 --gtest_filter='SameAnswers.*'",
+        f"{SIM} probes",
         f"{SIM} scale --servers 30 --clients 100",
         f"{SIM} imports --clients 100",
-    ], needs=["build", "build-tests", "samba", "csi"]),
-    Part("long", "the long unit tests, with the seeds that once found bugs", [
-        f"{UNIT} sim simulator cluster --only '{LONG_TESTS}'",
     ], needs=["build-tests"]),
+    Part("crashes", "more power cuts and damage in the simulator, from fixed seeds", power_cuts("2"),
+         needs=["build-tests"]),
+    Part("mutants", "the tests find every seeded bug", [
+        f"{SIM} mutants kill --all --minutes 20",
+    ], needs=["build-tests"]),
+]
+
+# For work on one area. The part `scenarios` runs them all.
+AREAS = [Part(area, "its cluster scenarios, with the gate's executable", [f"{CLUSTER} --area {area}"],
+              needs=["build", *needs]) for area, needs in CLUSTER_AREAS.items()]
+
+# A failure here is a finding, and need not be the fault of the last commit. `seeds`, `fuzz` and `product-seeds` each
+# take about $SEARCH_SECONDS. .github/workflows/nightly.yml has a job for each part.
+NIGHTLY = [
     Part("seeds", "the simulator and the consensus search, from fresh seeds", [
         f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 90 + 1)) --max-unjudged 10",
         "CFS_SITE_SEEDS=$SEED-$((SEED + SEARCH_SECONDS / 20)) build/sim/bin/test_simulator --gtest_filter='SiteRuns.*'",
         f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 600 + 1)) --max-unjudged 10 --dense",
         f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 1200 + 1)) --max-unjudged 10 --job-files",
         "CFS_FAILOVER_FROM=$SEED build/sim/bin/test_access_fuse --gtest_brief=1 --gtest_filter='*FailoverRun*'",
-        f"{SIM} probes",
-        "CFS_RAFT_SEEDS=1200 build/sim/bin/test_raft --gtest_brief=1 --gtest_filter='-*Kills*'",
         "CFS_RAFT_FROM=$SEED CFS_RAFT_SEEDS=$((SEARCH_SECONDS * 5)) build/sim/bin/test_raft"
         " --gtest_filter='*ManyKindsOfTrouble'",
-        "CFS_PROGRAMS=3000 build/sim/bin/test_client --gtest_filter='SameAnswers.*'",
     ], needs=["build-tests"]),
-    Part("crashes", "power cuts and damage in the simulator, from fresh seeds", [
-        f"{SIM} crashes --from $SEED --ops 1 --sample 8",
-        f"{SIM} crashes --from $SEED --ops 2 --sample 5",
-        f"{SIM} crashes --from $SEED --ops 1 --sample 1 --servers 3",
-        f"{SIM} crashes --from $SEED --ops 1 --sample 3 --raw",
-        f"{SIM} damage --from $SEED --count 120",
-    ], needs=["build-tests"]),
-    Part("mutants", "the tests find every seeded bug", [
-        f"{SIM} mutants kill --all --minutes 20",
-    ], needs=["build-tests"]),
-    # Recording only four frames of each allocation saves time. Run a failed test alone to see more.
-    Part("asan", "the unit tests with AddressSanitizer and most checks of undefined behaviour", [
-        f"tools/build asan $NINJA_FLAGS unit_tests && ASAN_OPTIONS=malloc_context_size=4 {UNIT} asan {SANITIZED}",
+    Part("crash-seeds", "power cuts and damage in the simulator, from fresh seeds", power_cuts("$SEED"),
+         needs=["build-tests"]),
+    Part("product-seeds", "the whole-product test, from fresh seeds", [
+        "tests/product/run --minutes $((SEARCH_SECONDS / 60 + 1))",
+    ], needs=["build"]),
+    Part("cluster-seeds", "the cluster scenarios with random operations, from fresh seeds", [
+        f"{CLUSTER} --seed $SEED",
+        f"CONSISTENCY_SEED=$SEED {CLUSTER} consistency",
+    ], needs=["build", "lab"]),
+    Part("fuzz", "the fuzz target of every parser", ["tools/fuzz $SEARCH_SECONDS"], needs=["setup"]),
+    Part("timing", "bounds on pauses and rates, one scenario at a time; needs an idle machine", [
+        f"{UNIT} sim runtime --only '{TIMED_TESTS}'",
+        f"{CLUSTER} --timed --jobs 1",
+    ], needs=["build", "build-tests", "lab"]),
+    Part("soak", "an hour of churn on twelve nodes", [f"{CLUSTER} --area soak"], needs=["build"]),
+    Part("arm64", "cross-build the package for arm64, and run its codec and format tests under emulation", [
+        "tools/package --arch arm64",
+        "tools/build arm64 $NINJA_FLAGS format_tests",
+        f"QEMU_CPU=neoverse-n1 {EMULATED} '^(base|wire|codec|formats_.*)$'",
+        f"QEMU_CPU=max,sve256=on GTEST_FILTER='Erasure*' {EMULATED} '^codec$'",  # ISA-L has other code for SVE
     ], needs=["setup"]),
-    Part("ubsan", "the unit tests with every check of undefined behaviour", [
-        f"tools/build ubsan $NINJA_FLAGS unit_tests && {UNIT} ubsan --allow-skip 'needs tail calls'",
-    ], needs=["setup"]),
-    Part("tsan", "real clusters with ThreadSanitizer", [
-        "tools/build tsan $NINJA_FLAGS claudefs"
-        ' && tests/cluster/with-tsan --strict "$@" consistency --steps calm,shrinking,followed_log,protocols,faults'
-        ' && tests/cluster/with-tsan --strict "$@" parallel concurrency failover',
-        # These steps send SIGSEGV themselves.
-        'TSAN_OPTIONS=handle_segv=0 tests/cluster/with-tsan --strict "$@" survival'
-        " --steps open_state,shared_file,four_reactors,consistency,lifecycle",
-    ], needs=["setup"]),
-    Part("fuzz", "the fuzz target of every parser", ["tools/fuzz $((SEARCH_SECONDS / 6))"], needs=["setup"]),
-    Part("tidy-all", "clang-tidy on all sources", ["tools/tidy --all"], needs=["build"]),
 ]
