@@ -45,7 +45,7 @@ struct Handover {
   u64 last_handle = 0;
   std::vector<File> files;
   std::vector<Directory> directories;
-  std::vector<Inode> removed;  // directories that are gone and still in use, with their last attributes
+  std::vector<Inode> removed;   // directories that are gone and still in use, with their last attributes
   std::vector<InodeId> leased;  // only releases up to 0.4.0 read it
   // The handles that have these OpenFlags, ascending. MountHandover sends them at its end: releases that
   // know less read what is here as one piece.

@@ -39,8 +39,8 @@ struct OpenFlags {
   bool execute = false;       // the file is opened to be run: needs the right to execute, not to read
   bool past_cache = false;    // writes bypass the page cache, so the client removes the file's capability
   Caller caller;
-  bool keep_access_time = false;   // O_NOATIME: reads through this handle do not renew it
-  bool defer_share_check = false;  // to FileSystem::set_share_mode
+  bool keep_access_time = false;      // O_NOATIME: reads through this handle do not renew it
+  bool defer_share_check = false;     // to FileSystem::set_share_mode
   bool has_retained_content = false;  // in an ExternalCache, from before a recall
   CallId call = {};
 };

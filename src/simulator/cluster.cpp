@@ -376,9 +376,9 @@ void Cluster::crash_client(Client& client) {
   client.ready = false;
   client.machine->crash();
   client.scope.reset();
+  client.kernel.reset();
   client.mount.reset();
   client.disk_cache.reset();
-  client.kernel.reset();
 }
 
 bool Cluster::all_serve() const {

@@ -84,10 +84,10 @@ struct Server {
 struct Client {
   u32 number = 0;
   sim::Node* machine = nullptr;
-  std::unique_ptr<Kernel> kernel;
   std::unique_ptr<data::DiskCache> disk_cache;       // or nullptr
   std::unique_ptr<objects::SignedGets> signed_gets;  // likewise
   std::unique_ptr<client::ClusterMount> mount;
+  std::unique_ptr<Kernel> kernel;
   std::unique_ptr<runtime::Scope> scope;  // for everything that runs on it, its operations included
   bool ready = false;
   u64 life = 0;

@@ -5,6 +5,8 @@
 namespace claudefs::simulator {
 
 using namespace std::chrono_literals;
+using access::fuse::AttributesFor;
+using access::fuse::SizeReply;
 
 namespace {
 
@@ -32,8 +34,10 @@ Kernel::Kernel(sim::Node& machine, client::FileSystem& files, bool keeps)
     : machine_(machine),
       files_(files),
       keeps_(keeps),
-      random_(machine.world().seed(), "kernel", machine.index()) {
-  if (keeps_) files_.set_kernel(this);
+      random_(machine.world().seed(), "kernel", machine.index()),
+      maps_direct_descriptors_(random_.chance(600'000)) {
+  if (keeps_) cache_.emplace(machine, files, *this, access::fuse::KernelCache::Options{});
+  if (keeps_) cache_->set_orders_writes(maps_direct_descriptors_);
   if (keeps_) files_.allow_estimates();
   if (runtime::reactors_of(machine).count() < 3) return;
   borrowers_ = runtime::PerReactor<client::Borrower>::create(
@@ -51,13 +55,25 @@ client::FileSystem& Kernel::files() {
   return files_;
 }
 
+Kernel::File& Kernel::known(InodeId inode) {
+  const auto [at, is_new] = known_.try_emplace(inode);
+  if (is_new && cache_) cache_->add_lookups(inode);
+  return at->second;
+}
+
+void Kernel::drop_pages(File& file, u64 offset, u64 end) {
+  ++file.drops;
+  file.pages.erase(file.pages.lower_bound(offset / kPage), file.pages.upper_bound((end - 1) / kPage));
+}
+
 void Kernel::lend(InodeId inode) {
   if (borrowers_) files_.lending().lend(inode);
 }
 
 void Kernel::on_use(const client::LoanUse& use) {
-  if (use.attributes != nullptr)
-    files_.give_size(use.inode, use.attributes->size, client::SizeReply::if_newest);
+  if (!cache_) return;
+  cache_->on_use(use);
+  if (use.attributes != nullptr) cache_->give_size(use.inode, use.attributes->size, SizeReply::if_newest);
 }
 
 template <class T>
@@ -89,10 +105,18 @@ runtime::Task<std::optional<client::Inode>> Kernel::borrow_attributes(InodeId in
 
 runtime::Task<Result<Buffer>> Kernel::read_file(client::HandleId handle, InodeId inode, u64 offset,
                                                 u64 length) {
-  auto ask = borrow<client::ReadResult>(
-      [=](client::Borrower& borrower) { return borrower.read({}, inode, {handle, offset, length}); });
+  const bool fills_cache = keeps_ && !direct_.contains(handle);
+  auto ask = borrow<client::ReadResult>([=](client::Borrower& borrower) {
+    return borrower.read({}, inode, {handle, offset, length, fills_cache});
+  });
   std::optional<client::ReadResult> got = co_await std::move(ask);
-  if (!got) got = co_await files().read(handle, offset, length);
+  if (!got) {
+    client::FileSystem& settled = files();
+    const access::fuse::Transfer at{inode, handle, offset};
+    got = co_await (!keeps_       ? settled.read(handle, offset, length)
+                    : fills_cache ? cache_->read_pages(at, length)
+                                  : cache_->read_direct(at, length));
+  }
   lend(inode);
   co_return Buffer::join(got->pieces);
 }
@@ -102,7 +126,11 @@ runtime::Task<Result<void>> Kernel::write_file(client::HandleId handle, InodeId 
   auto ask = borrow<bool>(
       [=](client::Borrower& borrower) { return at_once(borrower.write({}, inode, handle, offset, data)); });
   if (co_await std::move(ask)) co_return Result<void>();
-  co_await files().write(handle, offset, std::move(data));
+  client::FileSystem& settled = files();
+  const access::fuse::Transfer at{inode, handle, offset};
+  co_await (!keeps_                    ? settled.write(handle, offset, std::move(data))
+            : direct_.contains(handle) ? cache_->write_direct(at, std::move(data), false)
+                                       : cache_->write_cached(at, std::move(data), false));
   if (borrowers_) files_.lending().lend_for_writing(handle);
   co_return Result<void>();
 }
@@ -110,18 +138,20 @@ runtime::Task<Result<void>> Kernel::write_file(client::HandleId handle, InodeId 
 runtime::Task<Result<void>> Kernel::release(client::HandleId handle, InodeId inode) {
   auto ask =
       borrow<bool>([=](client::Borrower& borrower) { return at_once(borrower.release({}, inode, handle)); });
+  direct_.erase(handle);
   if (co_await std::move(ask)) co_return Result<void>();
-  co_return co_await files().release(handle).result();
+  Result<void> released = co_await files().release(handle).result();
+  if (cache_) cache_->after_release(inode);
+  co_return released;
 }
 
 // What a mount does with a reply. Linux applies it only when the caller runs again.
-runtime::Task<client::Inode> Kernel::reply(u64 asked, client::Inode inode, client::AttributesFor purpose) {
-  const std::optional<client::Inode> newer = co_await files_.update_kernel(inode, purpose);
+runtime::Task<client::Inode> Kernel::reply(u64 asked, client::Inode inode, AttributesFor purpose) {
+  const std::optional<client::Inode> newer = co_await cache_->before_reply(inode, purpose);
   if (newer) inode = *newer;
   runtime::Instant valid_until = machine_.executor().now();
-  if (!newer && !files_.kernel_lags(inode)) valid_until = valid_until + files_.give_attributes(inode.id);
-  if (inode.type == client::FileType::regular)
-    files_.give_size(inode.id, inode.size, client::SizeReply::if_newest);
+  if (!newer) valid_until = valid_until + cache_->give_attributes(inode);
+  if (inode.type == client::FileType::regular) cache_->give_size(inode.id, inode.size, SizeReply::if_newest);
   lend(inode.id);
   if (random_.chance(200'000)) co_await machine_.executor().sleep(random_.between_times(5us, 3ms));
   apply(asked, inode, valid_until);
@@ -144,14 +174,14 @@ runtime::Task<Result<client::Inode>> Kernel::lookup(InodeId parent, std::string 
   const client::Inode found = co_await files().lookup(parent, name);
   if (borrowers_) files_.lending().lend_names(parent, name);
   if (!keeps_) co_return found;
-  co_return co_await reply(asked, found, client::AttributesFor::status);
+  co_return co_await reply(asked, found, AttributesFor::status);
 }
 
 runtime::Task<Result<client::Inode>> Kernel::get_attributes(InodeId inode) {
-  return keeps_ ? revalidate(inode, client::AttributesFor::status) : files().get_attributes(inode);
+  return keeps_ ? revalidate(inode, AttributesFor::status) : files().get_attributes(inode);
 }
 
-runtime::Task<Result<client::Inode>> Kernel::revalidate(InodeId inode, client::AttributesFor purpose) {
+runtime::Task<Result<client::Inode>> Kernel::revalidate(InodeId inode, AttributesFor purpose) {
   if (const File& file = known(inode); machine_.executor().now() < file.valid_until)
     co_return file.attributes;
   const u64 asked = clock_;
@@ -162,11 +192,17 @@ runtime::Task<Result<client::Inode>> Kernel::revalidate(InodeId inode, client::A
 }
 
 runtime::Task<Result<client::HandleId>> Kernel::open(InodeId inode, client::OpenFlags flags) {
+  flags.past_cache = keeps_ && flags.write && (!flags.read || maps_direct_descriptors_);
   auto ask = borrow<client::Opened>(
       [=](client::Borrower& borrower) { return at_once(borrower.open({}, inode, flags)); });
   std::optional<client::Opened> got = co_await std::move(ask);
-  if (!got) got = co_await files().open(inode, flags);
+  if (!got) {
+    got = co_await files().open(inode, flags);
+    if (keeps_) co_await cache_->after_open(*got, flags);
+  }
   const client::Opened opened = *got;
+  if (flags.past_cache || (keeps_ && maps_direct_descriptors_ && opened.is_being_written))
+    direct_.insert(opened.handle);
   lend(inode);
   if (keeps_ && !opened.keep_cache) drop_pages(known(inode));
   if (keeps_ && flags.truncate) {
@@ -188,9 +224,9 @@ Buffer Kernel::from_pages(const File& file, u64 offset, u64 end) {
 
 // Gets the attributes first, as the kernel does; then reads the missing pages.
 runtime::Task<Result<Buffer>> Kernel::read(client::HandleId handle, InodeId inode, u64 offset, u64 length) {
-  if (!keeps_) co_return co_await read_file(handle, inode, offset, length).result();
-  co_await revalidate(inode, client::AttributesFor::read);
-  if (files_.kernel_has_earlier_writes(inode)) co_await files_.wait_for_earlier_writes(handle);
+  if (!keeps_ || direct_.contains(handle))
+    co_return co_await read_file(handle, inode, offset, length).result();
+  co_await revalidate(inode, AttributesFor::read);
   File& file = known(inode);
   u64 end = std::min(offset + length, file.attributes.size);
   if (offset >= end) co_return Buffer();
@@ -223,8 +259,22 @@ runtime::Task<Result<Buffer>> Kernel::read(client::HandleId handle, InodeId inod
   co_return out.slice(0, std::clamp(got_end, offset, end) - offset);
 }
 
+runtime::Task<Result<void>> Kernel::write_direct(client::HandleId handle, InodeId inode, u64 offset,
+                                                 Buffer data) {
+  File& file = known(inode);
+  const u64 end = offset + data.size();
+  if (maps_direct_descriptors_ && !data.empty()) drop_pages(file, offset, end);
+  Result<void> done = co_await write_file(handle, inode, offset, std::move(data)).result();
+  if (!done) cache_->note_failed_write(inode);
+  distrust(file);
+  if (done) file.attributes.size = std::max(file.attributes.size, end);
+  co_return done;
+}
+
 runtime::Task<Result<void>> Kernel::write(client::HandleId handle, InodeId inode, u64 offset, Buffer data) {
   if (!keeps_) co_return co_await write_file(handle, inode, offset, std::move(data)).result();
+  if (direct_.contains(handle))
+    co_return co_await write_direct(handle, inode, offset, std::move(data)).result();
   File& file = known(inode);
   const u64 end = offset + data.size();
   // Writes into the cached pages. A read that is under way may lack these bytes, so its data is not cached.
@@ -254,21 +304,27 @@ runtime::Task<Result<void>> Kernel::write(client::HandleId handle, InodeId inode
 runtime::Task<Result<client::Inode>> Kernel::truncate(InodeId inode, u64 size) {
   client::AttributeChange change;
   change.size = size;
-  Result<client::Inode> done = co_await files().set_attributes(inode, change).result();
+  client::FileSystem& settled = files();
+  Result<client::Inode> done =
+      co_await (keeps_ ? cache_->truncate(inode, change, false) : settled.set_attributes(inode, change))
+          .result();
   if (!keeps_) co_return done;
   File& file = known(inode);
   distrust(file);
   drop_pages(file);
   if (!done) co_return done;
-  const runtime::Duration valid = files_.kernel_lags(*done) ? 0s : files_.give_attributes(inode);
-  files_.give_size(inode, done->size, client::SizeReply::unconditional);
+  const runtime::Duration valid = cache_->give_attributes(*done);
+  cache_->give_size(inode, done->size, SizeReply::locked);
   apply(clock_, *done, machine_.executor().now() + valid);
   co_return done;
 }
 
 runtime::Task<Result<void>> Kernel::allocate(client::HandleId handle, InodeId inode,
                                              client::AllocateRequest request) {
-  Result<void> done = co_await files().allocate(handle, request).result();
+  client::FileSystem& settled = files();
+  Result<void> done =
+      co_await (keeps_ ? cache_->allocate(inode, handle, request) : settled.allocate(handle, request))
+          .result();
   if (!keeps_) co_return done;
   File& file = known(inode);
   distrust(file);
@@ -278,24 +334,22 @@ runtime::Task<Result<void>> Kernel::allocate(client::HandleId handle, InodeId in
   co_return done;
 }
 
-void Kernel::forget_attributes(InodeId inode) { distrust(known(inode)); }
+void Kernel::invalidate_attributes(InodeId inode) { distrust(known(inode)); }
 
 // An invalidation goes to the kernel like a request, so it takes some time.
-runtime::Task<void> Kernel::forget_content(InodeId inode) {
+runtime::Task<void> Kernel::invalidate_pages(InodeId inode, u64 offset, u64 length) {
   co_await machine_.executor().sleep(random_.between_times(5us, 500us));
   File& file = known(inode);
   distrust(file);
-  drop_pages(file);
+  drop_pages(file, offset, length == 0 ? UINT64_MAX : offset + length);
 }
 
-runtime::Task<void> Kernel::extend(InodeId inode, u64 size) {
+runtime::Task<void> Kernel::raise_size(InodeId inode, u64 size) {
   co_await machine_.executor().sleep(random_.between_times(5us, 500us));
   File& file = known(inode);
   if (size <= file.attributes.size) co_return;
   file.attributes.size = size;
   distrust(file);
 }
-
-runtime::Task<void> Kernel::forget_name(InodeId, std::string) { co_return; }
 
 }  // namespace claudefs::simulator

@@ -1,10 +1,12 @@
 // Simulates the page and attribute caches of a client machine's kernel, by the rules of Linux' FUSE with
 // FUSE_AUTO_INVAL_DATA. The oracles judge what a program gets through these caches. From three reactors,
-// most requests first go to a further one, as in a busy mount.
+// most requests first go to a further one, as in a busy mount. Some kernels cannot map direct descriptors.
 #pragma once
 
 #include <map>
+#include <set>
 
+#include "access/fuse/kernel/cache.h"
 #include "client/file_system.h"
 #include "client/loans.h"
 #include "runtime/per_reactor.h"
@@ -12,7 +14,7 @@
 
 namespace claudefs::simulator {
 
-class Kernel final : public client::KernelCaches, public client::LoanUser {
+class Kernel final : public access::fuse::Notifier, public client::LoanUser {
  public:
   template <class T>
   using Task = runtime::Task<T>;
@@ -32,13 +34,19 @@ class Kernel final : public client::KernelCaches, public client::LoanUser {
   // Also takes the attributes that come with the answer.
   Task<Result<client::Inode>> lookup(InodeId parent, std::string name);
 
-  void forget_attributes(InodeId inode) override;
-  Task<void> forget_content(InodeId inode) override;
-  Task<void> extend(InodeId inode, u64 size) override;
-  Task<void> forget_name(InodeId parent, std::string name) override;  // names are not cached
+  void invalidate_attributes(InodeId inode) override;
+  Task<void> invalidate_pages(InodeId inode, u64 offset, u64 length) override;
+  Task<void> raise_size(InodeId inode, u64 size) override;
+  Task<void> invalidate_name(InodeId, std::string) override { co_return; }  // names are not cached
 
   bool allows_loans() const override { return true; }
-  bool kernel_has(InodeId) const override { return keeps_; }
+  bool knows(InodeId) const override { return keeps_; }
+  bool may_lend_file(const client::Inode& inode, bool) const override {
+    return !cache_ || cache_->may_lend(inode);
+  }
+  bool may_lend_for_writing(client::HandleId handle, InodeId inode) const override {
+    return !cache_ || cache_->may_lend_for_writing(handle, inode);
+  }
   bool may_lend_name(InodeId, const std::string&, InodeId) const override { return true; }
   void on_use(const client::LoanUse& use) override;
 
@@ -59,7 +67,7 @@ class Kernel final : public client::KernelCaches, public client::LoanUser {
     u64 version = 0;  // by `clock_`: an answer to an older request is not believed
     u64 drops = 0;    // counts dropped pages: data that was being read meanwhile is not cached
   };
-  File& known(InodeId inode) { return known_[inode]; }
+  File& known(InodeId inode);
   void distrust(File& file) {
     file.version = ++clock_;
     file.valid_until = {};
@@ -68,17 +76,22 @@ class Kernel final : public client::KernelCaches, public client::LoanUser {
     ++file.drops;
     file.pages.clear();
   }
-  Task<client::Inode> reply(u64 asked, client::Inode inode, client::AttributesFor purpose);
+  Task<client::Inode> reply(u64 asked, client::Inode inode, access::fuse::AttributesFor purpose);
   void apply(u64 asked, const client::Inode& inode, runtime::Instant valid_until);
-  Task<Result<client::Inode>> revalidate(InodeId inode, client::AttributesFor purpose);
+  Task<Result<client::Inode>> revalidate(InodeId inode, access::fuse::AttributesFor purpose);
+  static void drop_pages(File& file, u64 offset, u64 end);
+  Task<Result<void>> write_direct(client::HandleId handle, InodeId inode, u64 offset, Buffer data);
   static Buffer from_pages(const File& file, u64 offset, u64 end);
 
   sim::Node& machine_;
   client::FileSystem& files_;
   const bool keeps_;
   sim::RandomStream random_;
+  const bool maps_direct_descriptors_;
+  std::set<client::HandleId> direct_;
   std::map<InodeId, File> known_;
   u64 clock_ = 0;
+  std::optional<access::fuse::KernelCache> cache_;   // if it keeps anything
   runtime::PerReactor<client::Borrower> borrowers_;  // empty with fewer than three reactors
 };
 

@@ -76,12 +76,14 @@ Task<void> RecoveringMount::boot() {
   while (!co_await process_.mount->start().result()) co_await process_.node->executor().sleep(1s);
   is_started_ = true;
   client::FileSystem& files = process_.mount->files();
-  files.set_kernel(this);
+  cache_.emplace(*process_.node, files, *this, access::fuse::KernelCache::Options{});
   files.allow_estimates();
   if (files.is_recovering()) {
     if (is_killing_ && random_.chance(300'000)) kill_after(any_delay(11));
-    std::vector<InodeId> kernel_has(known_.begin(), known_.end());
-    co_await files.recover(std::move(kernel_has));
+    access::fuse::KernelState kernel;
+    for (const InodeId inode : known_) kernel.known.push_back({inode, 1});
+    cache_->take_over(kernel);
+    co_await files.recover();
     CFS_PROBE(sim_mount_recovered, "a mount goes on after its process was killed");
   }
   if (runtime::reactors_of(*process_.node).count() >= 3)
@@ -100,6 +102,7 @@ void RecoveringMount::end_process() {
   if (process_.node->is_up()) process_.node->kill();
   process_.scope.reset();
   if (borrowers_) std::exchange(borrowers_, {}).close();
+  cache_.reset();
   process_.mount.reset();
 }
 
@@ -200,15 +203,15 @@ void RecoveringMount::update_caches(const SystemCall& request, const client::Ino
   client::FileSystem& files = process_.mount->files();
   if (borrowers_ && verb == CallVerb::write) files.lending().lend_for_writing(request.handle);
   if (replied.id == InodeId{}) return;
-  known_.insert(replied.id);
+  if (known_.insert(replied.id).second) cache_->add_lookups(replied.id);
   if (replied.type != client::FileType::regular) return;
-  if (verb == CallVerb::stat && !files.kernel_lags(replied))
-    attributes_[replied.id] = {replied, process_.node->executor().now() + files.give_attributes(replied.id)};
-  files.give_size(replied.id, replied.size, client::SizeReply::if_newest);
+  if (verb == CallVerb::stat)
+    attributes_[replied.id] = {replied, process_.node->executor().now() + cache_->give_attributes(replied)};
+  cache_->give_size(replied.id, replied.size, access::fuse::SizeReply::if_newest);
   if (borrowers_) files.lending().lend(replied.id);
 }
 
-Task<void> RecoveringMount::forget_content(InodeId inode) {
+Task<void> RecoveringMount::invalidate_pages(InodeId inode, u64, u64) {
   co_await process_.node->executor().sleep(random_.between_times(5us, 500us));
   attributes_.erase(inode);
 }

@@ -2,13 +2,14 @@
 // attributes, and resends unanswered calls to the successor: docs/architecture/crash-recovery.md.
 #pragma once
 
+#include "access/fuse/kernel/cache.h"
 #include "client/record_store.h"
 #include "simulator/extra_mount.h"
 #include "simulator/system_call.h"
 
 namespace claudefs::simulator {
 
-class RecoveringMount final : public client::KernelCaches, public client::LoanUser {
+class RecoveringMount final : public access::fuse::Notifier, public client::LoanUser {
  public:
   template <class T>
   using Task = runtime::Task<T>;
@@ -30,17 +31,17 @@ class RecoveringMount final : public client::KernelCaches, public client::LoanUs
   MutableByteSpan memory() const { return memory_.bytes; }
   u64 sessions_lost() const;  // by all its processes
 
-  void forget_attributes(InodeId inode) override { attributes_.erase(inode); }
-  Task<void> forget_content(InodeId inode) override;
-  Task<void> forget_all_attributes() override {
+  void invalidate_attributes(InodeId inode) override { attributes_.erase(inode); }
+  Task<void> invalidate_all_attributes() override {
     attributes_.clear();
     co_return;
   }
-  Task<void> extend(InodeId inode, u64) override { return forget_content(inode); }
-  Task<void> forget_name(InodeId, std::string) override { co_return; }
+  Task<void> invalidate_pages(InodeId inode, u64 offset, u64 length) override;
+  Task<void> raise_size(InodeId inode, u64) override { return invalidate_pages(inode, 0, 0); }
+  Task<void> invalidate_name(InodeId, std::string) override { co_return; }
 
   bool allows_loans() const override { return true; }
-  bool kernel_has(InodeId inode) const override { return known_.contains(inode); }
+  bool knows(InodeId inode) const override { return known_.contains(inode); }
   bool may_lend_name(InodeId, const std::string&, InodeId) const override { return false; }
   void on_use(const client::LoanUse&) override {}
 
@@ -66,6 +67,7 @@ class RecoveringMount final : public client::KernelCaches, public client::LoanUs
   client::ClusterMount::Settings settings_;
   client::RecordMemory memory_;
   ExtraMachine process_;
+  std::optional<access::fuse::KernelCache> cache_;   // in the process
   runtime::PerReactor<client::Borrower> borrowers_;  // empty with fewer than three reactors
   bool is_started_ = false, is_serving_ = false, is_killing_ = false, kills_before_reply_ = false,
        may_come_late_ = false;

@@ -134,7 +134,7 @@ Task<Result<CallReply>> perform_on_handle(client::FileSystem* files, SystemCall 
       break;
     case CallVerb::write:
     case CallVerb::append:
-      co_await files->write(handle, request.number, data, request.verb == CallVerb::append, false, call);
+      co_await files->write(handle, request.number, data, request.verb == CallVerb::append, call);
       break;
     case CallVerb::punch:
       co_await files->allocate(handle, punch);

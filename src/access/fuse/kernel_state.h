@@ -37,16 +37,18 @@ struct KernelState {
     u64 floor = 0;  // KernelSize::floor()
     std::vector<PageOrigins::Piece> origins = {};
     bool lacks_origins = false;  // of the pages that equal the file
-    static auto fields(auto& self) { return field_list(self.inode, self.floor, self.origins, self.lacks_origins); }
+    static auto fields(auto& self) {
+      return field_list(self.inode, self.floor, self.origins, self.lacks_origins);
+    }
   };
   Buffer init;  // the kernel's first request: what it can do
   std::vector<Known> known;
   std::vector<Directory> directories;
-  std::vector<Buffer> waiting;          // requests that were read, but not answered
-  PassthroughState passthrough;         // MountHandover sends it at its end
+  std::vector<Buffer> waiting;                 // requests that were read, but not answered
+  PassthroughState passthrough;                // MountHandover sends it at its end
   std::vector<RollbackHint> rollback_hints{};  // likewise
-  std::vector<WrittenFile> written{};  // likewise
-  bool maps_direct_descriptors = false;  // likewise; releases up to 0.4.0 did not agree on that
+  std::vector<WrittenFile> written{};          // likewise
+  bool maps_direct_descriptors = false;        // likewise; releases up to 0.4.0 did not agree on that
   static auto fields(auto& self) { return field_list(self.init, self.known, self.directories, self.waiting); }
 };
 

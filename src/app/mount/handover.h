@@ -63,7 +63,8 @@ struct MountHandover {
         self.files.keep_access_time, self.allows_idmap, self.files.snapshot_ids, self.tracing, self.reactors,
         self.kernel_tls, self.passthrough, self.kernel.passthrough, self.transport, self.birth,
         self.files.names, self.pinning.cpus, self.pinning.numa_nodes, self.recovers, self.waits_for_users,
-        self.files.write_through, self.files.openers, self.kernel.rollback_hints, self.kernel.written, self.kernel.maps_direct_descriptors);
+        self.files.write_through, self.files.openers, self.kernel.rollback_hints, self.kernel.written,
+        self.kernel.maps_direct_descriptors);
   }
 };
 

@@ -305,7 +305,7 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   if (taken && !is_successor) {
     co_await say_taken(*taken);
     mount.owns_session = true;
-    co_await mount.reactor.env().offload().run([&] { wait_until_released(*taken); });
+    co_await mount.reactor.env().offload().run([&] { (void)wait_until_released(*taken); });
     ::close(taken->connection);
     co_await mount.client->files().complete_takeover();
   }

@@ -1,10 +1,8 @@
 #include "app/mount/thread_states.h"
 
 #include <signal.h>
-#include <sys/syscall.h>
 
 #include <algorithm>
-#include <array>
 #include <atomic>
 #include <cstdlib>
 #include <filesystem>
@@ -116,42 +114,6 @@ std::optional<bool> is_ending(u32 thread) {
   const bool has_kill = (pending >> (SIGKILL - 1) & 1) != 0;
   const bool exits = value_of(status, "VmSize").empty();  // it gives up its memory before it closes its files
   return has_ended || has_kill || (exits && exits_by_signal(thread));
-}
-
-access::fuse::SystemCall parse_system_call(const std::string& text) {
-  using enum access::fuse::SystemCall;
-  constexpr std::array kReads{SYS_read,    SYS_pread64,   SYS_readv,         SYS_preadv,
-                              SYS_preadv2, SYS_io_submit, SYS_io_uring_enter};
-  constexpr int kFieldsToStack = 7;  // six arguments precede the stack pointer
-  if (text.starts_with("running")) return not_yet_known;
-  std::istringstream fields(text);
-  int number = -1;
-  u64 stack = 0;
-  fields >> number >> std::hex;
-  for (int i = 0; i < kFieldsToStack; ++i) fields >> stack;
-  if (!fields || stack <= UINT32_MAX) return other;  // a 32-bit program has other numbers
-  if (number == SYS_lseek) return seek;
-  return std::ranges::count(kReads, number) != 0 ? read : other;
-}
-
-access::fuse::SystemCall system_call_of(u32 thread) {
-  static std::atomic_flag has_warned;
-  // In the /proc of another PID namespace, the number may be that of another thread.
-  static std::atomic<bool> has_own_proc = false;
-  if (!has_own_proc) {
-    const Result<std::string> status = read_file("/proc/self/status");
-    if (!status && status.error().code == Errc::overloaded) return access::fuse::SystemCall::not_yet_known;
-    if (!status || status_numbers(*status, "NSpid").size() > 1) return access::fuse::SystemCall::other;
-    has_own_proc = true;
-  }
-  const Result<std::string> text = read_file(fmt::format("/proc/{}/syscall", thread));
-  if (text) return parse_system_call(*text);
-  if (text.error().code == Errc::overloaded) return access::fuse::SystemCall::not_yet_known;
-  const bool is_refused =
-      text.error().code == Errc::access_denied || text.error().code == Errc::not_permitted;
-  if (is_refused && !has_warned.test_and_set())
-    log::warn("mount", "without CAP_SYS_PTRACE, reads do not wait for earlier writes: see docs/limits.md");
-  return access::fuse::SystemCall::other;
 }
 
 bool ignores_signal(u32 thread, int signal) {

@@ -18,38 +18,6 @@
 namespace claudefs::app {
 namespace {
 
-using access::fuse::SystemCall;
-
-TEST(ThreadStates, ASleepingReaderIsInARead) {
-  if (::geteuid() != 0) GTEST_SKIP() << "only root is sure to see system calls";
-  int ends[2];
-  ASSERT_EQ(::pipe(ends), 0);
-  const pid_t child = ::fork();
-  ASSERT_GE(child, 0);
-  char byte = 0;
-  if (child == 0) ::_exit(static_cast<int>(::read(ends[0], &byte, 1)));
-  const auto call = [&] { return system_call_of(static_cast<u32>(child)); };
-  for (int i = 0; i < 30'000 && call() != SystemCall::read; ++i) ::usleep(1000);
-  EXPECT_EQ(call(), SystemCall::read);
-  ::kill(child, SIGKILL);
-  EXPECT_EQ(::waitpid(child, nullptr, 0), child);
-  EXPECT_EQ(call(), SystemCall::other);
-  for (const int end : ends) ::close(end);
-}
-
-TEST(ThreadStates, NoSeekIsMistakenForARead) {
-  const auto call = [](int number, u64 stack = 0x7ffd'0000'1000) {
-    return parse_system_call(fmt::format("{} 0x3 0x0 0x2 0x0 0x0 0x0 {:#x} 0x401000\n", number, stack));
-  };
-  EXPECT_EQ(call(SYS_pread64), SystemCall::read);
-  EXPECT_EQ(call(SYS_readv), SystemCall::read);
-  EXPECT_EQ(call(SYS_lseek), SystemCall::seek);
-  EXPECT_EQ(call(SYS_sendfile), SystemCall::other);
-  EXPECT_EQ(call(19, 0xffd0'1000), SystemCall::other) << "a 32-bit lseek, with the number of x86-64's readv";
-  EXPECT_EQ(parse_system_call("-1 0x7ffd00001000 0x7f0000001000\n"), SystemCall::other);
-  EXPECT_EQ(parse_system_call("running\n"), SystemCall::not_yet_known);
-}
-
 TEST(ThreadStates, AllGroupsAreFoundAndANameAddsNone) {
   if (::geteuid() != 0) GTEST_SKIP() << "only root can set groups";
   for (const std::size_t count : {0, 1, 3000}) {

@@ -13,7 +13,7 @@ State::State(FileSystem::Parts parts, Options given)
       common{env, options, stopping, scope, &lender, recorder, cache},
       lease_clock(env.executor()),
       leaders(env),
-      leases(common, lease_clock, leaders, 
+      leases(common, lease_clock, leaders,
              [this](InodeId inode) { return files.find(inode) != nullptr || held.needs(inode); }),
       session(common, parts.router, std::move(parts.make_chunk_io), leases, leaders,
               {[this](SessionId expired) { session_ended(expired); }, [this] { volume_ended(); }}),
@@ -54,8 +54,7 @@ void State::start_replay(SessionId expired) {
   for (const auto& [number, handle] : files.handles()) {
     if (!handle.lock_owners.empty()) left.locked.push_back(handle.file->id());
     if (handle.file->unlinked || !handle.file->removal.expired()) left.unlinked.push_back(handle.file->id());
-    if (handle.flags.write && cache->has_content(handle.file->id()))
-      left.mapped.push_back(handle.file->id());
+    if (handle.flags.write && cache->has_content(handle.file->id())) left.mapped.push_back(handle.file->id());
   }
   for (const auto& [inode, file] : files.all()) {
     // This process may not have heard yet where its predecessor had attached.

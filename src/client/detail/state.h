@@ -6,6 +6,7 @@
 #include "client/detail/files/open_files.h"
 #include "client/detail/files/purge_guard.h"
 #include "client/detail/leases/lease_session.h"
+#include "client/detail/leases/pending_queries.h"
 #include "client/detail/leases/range_leases.h"
 #include "client/detail/leases/recalls.h"
 #include "client/detail/loans/lender.h"
@@ -19,7 +20,6 @@
 #include "client/detail/snapshots/views.h"
 #include "client/detail/write/chunk_store.h"
 #include "qos/gate.h"
-#include "client/detail/leases/pending_queries.h"
 
 namespace claudefs::client {
 

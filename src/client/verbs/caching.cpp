@@ -7,8 +7,8 @@ namespace claudefs::client {
 namespace {
 
 // Without a gap. Later extents replace what they overlap of `below`.
-std::vector<meta::Extent> overlay(const std::vector<meta::Extent>& below, const std::vector<meta::Extent>& above,
-                                  u64 offset, u64 end) {
+std::vector<meta::Extent> overlay(const std::vector<meta::Extent>& below,
+                                  const std::vector<meta::Extent>& above, u64 offset, u64 end) {
   std::vector<meta::Extent> out;
   auto lower = below.begin();
   const auto fill_to = [&](u64 to) {
@@ -44,7 +44,8 @@ meta::Extent clip_extent(const meta::Extent& extent, u64 begin, u64 end) {
   begin = std::max(begin, extent.offset);
   end = std::min(end, extent.offset + extent.length);
   const u64 from = begin - extent.offset, to = std::min<u64>(end - extent.offset, in_metadata->bytes.size());
-  return {begin, end - begin, meta::InlineData{from < to ? in_metadata->bytes.slice(from, to - from) : Buffer()}};
+  return {begin, end - begin,
+          meta::InlineData{from < to ? in_metadata->bytes.slice(from, to - from) : Buffer()}};
 }
 
 CacheAccess& FileSystem::caching() { return state_->caching; }
@@ -138,7 +139,8 @@ Task<Result<std::vector<meta::Extent>>> CacheAccess::extents(InodeId inode, meta
   u64 end = range.offset + range.length;
   std::vector<meta::Extent> committed;
   if (range.offset < file->attributes.size) {
-    co_await state_.reader.load_extents(file, range.offset, range.offset + 1, std::min(range.length, kBytesPerCall));
+    co_await state_.reader.load_extents(file, range.offset, range.offset + 1,
+                                        std::min(range.length, kBytesPerCall));
     end = file->extents.first_unknown(range.offset, end).value_or(end);
     committed = file->extents.in(range.offset, end);
   }
@@ -158,7 +160,8 @@ Task<Result<Buffer>> CacheAccess::read(meta::Extent extent) {
   const meta::ChunkRef ref = std::get<meta::ChunkRef>(extent.content);
   for (const runtime::Instant began = state_.env.now();;) {
     Result<Buffer> got =
-        co_await state_.reader.read_chunk(ref, ref.offset_in_chunk, static_cast<u32>(extent.length), true).result();
+        co_await state_.reader.read_chunk(ref, ref.offset_in_chunk, static_cast<u32>(extent.length), true)
+            .result();
     if (got) co_return got;
     const Error error = got.error();
     if (!co_await state_.session.may_try_again(began, error)) co_return got;

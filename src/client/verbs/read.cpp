@@ -143,7 +143,8 @@ Task<Result<bool>> begin_read(State& state, FilePtr file) {
   co_return is_granted() && (kept_lease || leased != nullptr);
 }
 
-Task<Result<ReadResult>> read_content(State& state, FilePtr file, u64 offset, u64 length, bool keep_access_time) {
+Task<Result<ReadResult>> read_content(State& state, FilePtr file, u64 offset, u64 length,
+                                      bool keep_access_time) {
   if (offset > meta::kFileSizeMax) co_return ReadResult{};
   length = std::min(length, meta::kFileSizeMax - offset);
   u64 size = state.files.visible(*file).size;

@@ -59,7 +59,8 @@ Task<Result<Turn>> take_turn(State* state, FilePtr file, WriteNeeds needs) {
     if (turn.use.is_held())
       turn.may_buffer = co_await state->write_back.make_room(file, needs.range.length, &turn.use);
     if (!std::exchange(has_checked_share, true) &&
-        needs_share_check(*state, file->attributes, meta::kShareWrite) && !holds_share(*state, needs.handle)) {
+        needs_share_check(*state, file->attributes, meta::kShareWrite) &&
+        !holds_share(*state, needs.handle)) {
       turn.use.release();  // the check may wait for a recall
       co_await check_share(*state, file->id(), meta::kShareWrite);
       continue;

@@ -4,8 +4,8 @@
 #include <algorithm>
 
 #include "access/fuse/detail/context.h"
-#include "client/loans.h"
 #include "access/fuse/detail/newer.h"
+#include "client/loans.h"
 
 namespace claudefs::access::fuse::detail {
 namespace {
@@ -110,7 +110,8 @@ bool opens_direct(const Context& context, u32 flags, bool is_being_written) {
   const PageCache use = options.page_cache ? options.page_cache() : PageCache::readers;
   // With O_DIRECT, a cached descriptor sends the parts of a large read together.
   if (mode == O_RDONLY)
-    return (flags & O_DIRECT) == 0 && (use == PageCache::mappings || (use == PageCache::readers && is_being_written));
+    return (flags & O_DIRECT) == 0 &&
+           (use == PageCache::mappings || (use == PageCache::readers && is_being_written));
   return use != PageCache::all || (flags & O_DIRECT) != 0;
 }
 

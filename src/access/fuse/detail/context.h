@@ -5,9 +5,6 @@
 
 #include "access/fuse/detail/caller_cache.h"
 #include "access/fuse/detail/direct_appends.h"
-#include "access/fuse/kernel/directory_places.h"
-#include "access/fuse/detail/rollbacks.h"
-#include "access/fuse/kernel/cache.h"
 #include "access/fuse/detail/moved_directories.h"
 #include "access/fuse/detail/name_trust.h"
 #include "access/fuse/detail/passthrough/open_modes.h"
@@ -15,6 +12,9 @@
 #include "access/fuse/detail/renamed_dentries.h"
 #include "access/fuse/detail/reply.h"
 #include "access/fuse/detail/request.h"
+#include "access/fuse/detail/rollbacks.h"
+#include "access/fuse/kernel/cache.h"
+#include "access/fuse/kernel/directory_places.h"
 #include "access/fuse/session.h"
 #include "runtime/scope.h"
 

@@ -51,7 +51,8 @@ bool is_created_by_root(const Request& request) {
 meta::Access checked_access_of(const Request& request, const PermissionFacts& facts) {
   if (facts.creates || facts.removes_names || request.opcode() == FUSE_LINK)
     return meta::kMayWrite | meta::kMayExecute;
-  if (request.opcode() == FUSE_LOOKUP) return request.names[0] == "." || request.names[0] == ".." ? 0 : meta::kMayExecute;
+  if (request.opcode() == FUSE_LOOKUP)
+    return request.names[0] == "." || request.names[0] == ".." ? 0 : meta::kMayExecute;
   if (request.opcode() == FUSE_OPENDIR) return meta::kMayRead;
   if (request.opcode() == FUSE_SETATTR)
     return (request.as<fuse_setattr_in>().valid & (FATTR_SIZE | FATTR_FH)) == FATTR_SIZE ? meta::kMayWrite
@@ -161,7 +162,8 @@ Task<Result<int>> CheckedRequest::check_new_permissions(InodeId inode) {
     context_.permission_retries[{inode, header.pid}] = known->voidings;
     co_return ESTALE;
   }
-  if (retry.mapped() != known->voidings || known->is_updating || known->permissions.differ_from(Ownership::of(now.inode)))
+  if (retry.mapped() != known->voidings || known->is_updating ||
+      known->permissions.differ_from(Ownership::of(now.inode)))
     co_return EACCES;
   known->permissions.confirm();
   co_return 0;

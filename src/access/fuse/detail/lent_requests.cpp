@@ -66,10 +66,10 @@ std::optional<LentAnswer> LentRequests::answer_at_once(const Request& request, c
     case FUSE_LOOKUP: {
       const std::optional<client::Borrower::Found> found = borrower_.lookup(by, node, request.names[0]);
       if (!found) break;
-      LentAnswer answer =
-          lent_answer(request, entry_of(found->inode.id.value, found->inode,
-                                        std::max(std::min(found->name_valid, kMaxNameTimeout), access_->entry_valid),
-                                        std::max(found->attributes_valid, access_->attributes_valid)));
+      LentAnswer answer = lent_answer(
+          request, entry_of(found->inode.id.value, found->inode,
+                            std::max(std::min(found->name_valid, kMaxNameTimeout), access_->entry_valid),
+                            std::max(found->attributes_valid, access_->attributes_valid)));
       answer.node = found->inode.id.value;
       return answer;
     }

@@ -98,7 +98,8 @@ void Session::on_use(const client::LoanUse& use) {
     context_.places.vacate(place);
     reply.looked_up.push_back(use.inode);
     reply.names.push_back(
-        {std::move(place), use.inode, std::max(std::min(use.name_valid, kMaxNameTimeout), context_.options.entry_valid)});
+        {std::move(place), use.inode,
+         std::max(std::min(use.name_valid, kMaxNameTimeout), context_.options.entry_valid)});
   }
   record_reply(context_, request, reply);
 

@@ -11,8 +11,8 @@
 #include <optional>
 #include <set>
 
-#include "access/fuse/kernel/directory_places.h"
 #include "access/fuse/detail/request.h"
+#include "access/fuse/kernel/directory_places.h"
 #include "access/fuse/session.h"
 
 namespace claudefs::access::fuse::detail {

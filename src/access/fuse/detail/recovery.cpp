@@ -18,7 +18,9 @@ using client::RecordStore;
 struct SavedKernel {
   Buffer init;
   bool over_uring = false, allows_idmap = false, maps_direct_descriptors = false;
-  static auto fields(auto& self) { return field_list(self.init, self.over_uring, self.allows_idmap, self.maps_direct_descriptors); }
+  static auto fields(auto& self) {
+    return field_list(self.init, self.over_uring, self.allows_idmap, self.maps_direct_descriptors);
+  }
 };
 
 struct SavedSuspect {
@@ -50,8 +52,9 @@ void Session::record_kernel(bool over_uring) {
   const auto offered = init.as<fuse_init_in>();
   stats_.can_resend = (offered.flags & kInitExtended) != 0 && (offered.flags2 & kHasResend) != 0;
   if (RecordStore* const records = context_.options.records.get())
-    kernel_record_ =
-        records->put(RecordKind::kernel, wire::encode(SavedKernel{init_, over_uring, stats_.allows_idmap, context_.maps_direct_descriptors}));
+    kernel_record_ = records->put(
+        RecordKind::kernel,
+        wire::encode(SavedKernel{init_, over_uring, stats_.allows_idmap, context_.maps_direct_descriptors}));
 }
 
 Task<void> Session::recover() {

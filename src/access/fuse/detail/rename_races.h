@@ -3,8 +3,8 @@
 // This detects such a second lookup. ESTALE then makes Linux restart the call: docs/architecture/kernel.md.
 #pragma once
 
-#include "access/fuse/kernel/dentry_table.h"
 #include "access/fuse/detail/request.h"
+#include "access/fuse/kernel/dentry_table.h"
 #include "client/types.h"
 
 namespace claudefs::access::fuse::detail {

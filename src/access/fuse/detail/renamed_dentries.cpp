@@ -1,8 +1,8 @@
 #include "access/fuse/detail/renamed_dentries.h"
 
+#include "access/fuse/kernel/names.h"
 #include "base/log.h"
 #include "base/mutant.h"
-#include "access/fuse/kernel/names.h"
 
 namespace claudefs::access::fuse::detail {
 namespace {

@@ -7,8 +7,8 @@
 #include <type_traits>
 #include <vector>
 
-#include "access/fuse/kernel/inode.h"
 #include "access/fuse/kernel/directory_places.h"
+#include "access/fuse/kernel/inode.h"
 #include "base/buffer.h"
 #include "base/ids.h"
 #include "client/types.h"

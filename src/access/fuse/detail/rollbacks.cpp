@@ -19,7 +19,8 @@ void Rollbacks::begin(const Request& request) {
     case FUSE_WRITE: {
       const auto in = request.as<fuse_write_in>();
       if ((in.write_flags & FUSE_WRITE_CACHE) != 0) return;
-      if ((in.write_flags & FUSE_WRITE_LOCKOWNER) != 0) under_way_[request.header.unique] = {inode, thread, true};
+      if ((in.write_flags & FUSE_WRITE_LOCKOWNER) != 0)
+        under_way_[request.header.unique] = {inode, thread, true};
       note_flags(inode, in.fh, in.flags);  // fcntl sets them without a request
       break;
     }
@@ -50,7 +51,8 @@ void Rollbacks::forget(const Request& release) {
   const InodeId inode = release.node();
   hints_.erase({inode, release.as<fuse_release_in>().fh, 0});
   const std::optional<client::OpenFileState> file = hints_.empty() ? std::nullopt : client_.open_file(inode);
-  if (file && file->handles == 1) hints_.erase(hints_.lower_bound({inode, 0, 0}), hints_.lower_bound({inode, 1, 0}));
+  if (file && file->handles == 1)
+    hints_.erase(hints_.lower_bound({inode, 0, 0}), hints_.lower_bound({inode, 1, 0}));
 }
 
 void Rollbacks::answer(u64 unique, bool has_failed) {
@@ -65,11 +67,13 @@ void Rollbacks::answer(u64 unique, bool has_failed) {
 
 void Rollbacks::add(const KernelState::RollbackHint& hint) {
   const auto [at, is_new] = hints_.try_emplace(hint);
-  if (is_new && records_ != nullptr) at->second = records_->put(client::RecordKind::rollback_hint, wire::encode(hint));
+  if (is_new && records_ != nullptr)
+    at->second = records_->put(client::RecordKind::rollback_hint, wire::encode(hint));
 }
 
 void Rollbacks::note_flags(InodeId inode, u64 handle, u32 flags) {
-  if ((flags & O_DIRECT) != 0 && (flags & O_ACCMODE) != O_RDONLY && !client_.is_direct(client::HandleId{handle}))
+  if ((flags & O_DIRECT) != 0 && (flags & O_ACCMODE) != O_RDONLY &&
+      !client_.is_direct(client::HandleId{handle}))
     add({inode, handle, 0});
 }
 
@@ -78,7 +82,8 @@ bool Rollbacks::may_be_rollback(const Request& setattr) const {
   constexpr u32 kTruncation = FATTR_SIZE | FATTR_FH;
   const auto in = setattr.as<fuse_setattr_in>();
   if ((in.valid & (kTruncation | FATTR_MTIME)) != kTruncation) return false;
-  if (client_.is_direct(client::HandleId{in.fh})) return !hints_.contains({setattr.node(), 0, setattr.header.pid});
+  if (client_.is_direct(client::HandleId{in.fh}))
+    return !hints_.contains({setattr.node(), 0, setattr.header.pid});
   return hints_.contains({setattr.node(), in.fh, 0});
 }
 

@@ -1,5 +1,6 @@
 // Linux undoes a failed direct write with a truncation to its cached size, whose request is that of
-// ftruncate(2). This tells which truncations are certainly a program's: docs/architecture/kernel.md#failed-writes.
+// ftruncate(2). This tells which truncations are certainly a program's:
+// docs/architecture/kernel.md#failed-writes.
 #pragma once
 
 #include <map>

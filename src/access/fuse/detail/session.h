@@ -53,8 +53,8 @@ class Session final : public FuseSession, public Notifier, public client::LoanUs
     u32 thread = 0;  // the thread that asks
     bool may_be_given_up = true;
     bool answered = false;
-    Buffer packet;              // of a request that a handover may pass on
-    bool is_parked = false;     // until the recovery has ended
+    Buffer packet;           // of a request that a handover may pass on
+    bool is_parked = false;  // until the recovery has ended
   };
 
   Task<void> read_requests();

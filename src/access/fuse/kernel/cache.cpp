@@ -237,7 +237,8 @@ Task<void> KernelCache::update_locked(InodeId inode) {
   else if (raises)
     void_replies(inode);  // they could lower the size again
   if (raises && known.size.target() != 0) {
-    CFS_PROBE(client_extends_kernel_size, "the mount raises the kernel's size of a file that another has grown");
+    CFS_PROBE(client_extends_kernel_size,
+              "the mount raises the kernel's size of a file that another has grown");
     co_await notifier_.raise_size(inode, known.size.target());
     ++known.voidings;
   }
@@ -276,8 +277,8 @@ Task<void> KernelCache::after_open(client::Opened opened, client::OpenFlags flag
     else
       (void)known->pages.mark_stale(std::nullopt);
   }
-  // Mappings, splice and asynchronous reads do not ask for the size. With kernel_writeback, a truncation keeps
-  // the dirty pages of other handles from being written.
+  // Mappings, splice and asynchronous reads do not ask for the size. With kernel_writeback, a truncation
+  // keeps the dirty pages of other handles from being written.
   const bool has_old_pages = known->is_updating || known->pages.are_older_than(file->attributes.data_version);
   const bool may_wait = !flags.truncate || options_.merges_mappings || is_first_writer;
   if (may_wait && (has_old_pages || (flags.read && lags(file->attributes)))) co_await update(inode);

@@ -81,7 +81,8 @@ class KernelCache final : public client::ExternalCache {
   Task<Result<client::ReadResult>> read_pages(Transfer at, u64 length);
   Task<Result<client::ReadResult>> read_direct(Transfer at, u64 length);
   Task<Result<void>> write_direct(Transfer at, Buffer data, bool append);
-  Task<Result<void>> write_cached(Transfer at, Buffer data, bool append);  // the kernel's pages have the bytes
+  Task<Result<void>> write_cached(Transfer at, Buffer data,
+                                  bool append);  // the kernel's pages have the bytes
   Task<Result<void>> allocate(InodeId inode, client::HandleId handle, client::AllocateRequest request);
   Task<Result<u64>> copy_range(InodeId target, client::CopyRequest request);
   Task<Result<client::Inode>> truncate(InodeId inode, client::AttributeChange change, bool may_be_rollback);
@@ -165,7 +166,8 @@ class KernelCache final : public client::ExternalCache {
   void note_write(InodeId inode, u64 end, bool append);
   Task<Result<client::Inode>> resize_without_loss(InodeId inode, client::AttributeChange change);
   // mappings.cpp
-  static void note_origin(KernelInode& row, meta::ByteRange range, const client::ReadResult& got, u64 copy_from);
+  static void note_origin(KernelInode& row, meta::ByteRange range, const client::ReadResult& got,
+                          u64 copy_from);
   Task<void> freeze(InodeId inode, meta::ByteRange range, Freeze which);
   Task<void> keep_chunks(std::weak_ptr<WrittenFile> file);
   Task<std::optional<Buffer>> base_of(std::shared_ptr<WrittenFile> file, u64 offset, Buffer data);

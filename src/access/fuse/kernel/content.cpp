@@ -128,7 +128,8 @@ void KernelCache::note_write(InodeId inode, u64 end, bool append) {
   known.size.on_write(end);
   ++known.voidings;
   if (!append || CFS_MUTANT(client_trusts_append_offset)) return;
-  if (const auto file = client_.open_file(inode); file && file->attributes.size != end) note_hidden_change(inode);
+  if (const auto file = client_.open_file(inode); file && file->attributes.size != end)
+    note_hidden_change(inode);
 }
 
 Task<Result<void>> KernelCache::write_direct(Transfer at, Buffer data, bool append) {
@@ -137,7 +138,8 @@ Task<Result<void>> KernelCache::write_direct(Transfer at, Buffer data, bool appe
   if (const auto file = append ? client_.open_file(at.inode) : std::nullopt)
     range = from(std::min(at.offset, file->attributes.size));
   Result<void> done =
-      co_await change(at.inode, range, fs_.write(at.handle, at.offset, std::move(data), append, at.call)).result();
+      co_await change(at.inode, range, fs_.write(at.handle, at.offset, std::move(data), append, at.call))
+          .result();
   if (done) {
     note_write(at.inode, end, append);
     co_return done;
@@ -182,11 +184,13 @@ Task<Result<void>> KernelCache::write_cached(Transfer at, Buffer data, bool appe
   co_return done;
 }
 
-Task<Result<void>> KernelCache::allocate(InodeId inode, client::HandleId handle, client::AllocateRequest request) {
+Task<Result<void>> KernelCache::allocate(InodeId inode, client::HandleId handle,
+                                         client::AllocateRequest request) {
   const meta::ByteRange range{request.offset, request.length};
   const bool knew_size = row(inode).size.is_current();
-  co_await (request.mode == client::AllocateMode::allocate ? fs_.allocate(handle, request)
-                                                           : change(inode, range, fs_.allocate(handle, request)));
+  co_await (request.mode == client::AllocateMode::allocate
+                ? fs_.allocate(handle, request)
+                : change(inode, range, fs_.allocate(handle, request)));
   if (request.keep_size) co_return Result<void>();
   if (!knew_size) mark_stale(inode);  // Linux zeroes them from the size that it knows
   note_write(inode, range.offset + range.length, false);

@@ -14,10 +14,12 @@ void KernelCache::record(InodeId inode, RecordFloor floor) {
   const KernelInode* const known = options_.records ? find(inode) : nullptr;
   if (known == nullptr || !known->written) return;
   WrittenFile& file = *known->written;
-  const u64 size = floor == RecordFloor::always ? known->size.floor()
-                                                : std::min(known->size.floor(), file.recorded_floor);
+  const u64 size =
+      floor == RecordFloor::always ? known->size.floor() : std::min(known->size.floor(), file.recorded_floor);
   const meta::ByteRange copies = file.origins.cached_copies();
-  if (size == file.recorded_floor && copies == file.recorded_copies) return;
+  if (size == file.recorded_floor && copies.offset == file.recorded_copies.offset &&
+      copies.length == file.recorded_copies.length)
+    return;
   file.recorded_floor = size;
   file.recorded_copies = copies;
   KernelState::WrittenFile saved{.inode = inode, .floor = size, .lacks_origins = true};

@@ -151,7 +151,7 @@ struct Ownership {
 class KernelPermissions {
  public:
   enum class State : u8 {
-    unknown,   // only a previous process has given them, if any
+    unknown,  // only a previous process has given them, if any
     applied,
     in_doubt,  // another mount has changed them, and Linux may have ignored each reply since
   };

@@ -46,7 +46,8 @@ Task<void> KernelCache::freeze(InodeId inode, meta::ByteRange range, Freeze whic
     if (!content) file->origins.freeze({next->offset, next->length, {}}, PageOrigins::Kind::lost);
     if (content)
       for (const meta::Extent& extent : *content) file->origins.freeze(extent);
-    const u64 reached = content ? content->back().offset + content->back().length : next->offset + next->length;
+    const u64 reached =
+        content ? content->back().offset + content->back().length : next->offset + next->length;
     range = {reached, end - reached};
     if (!std::exchange(file->is_pinning, true)) scope_.spawn(keep_chunks(file));
   }
@@ -129,7 +130,8 @@ Task<Result<void>> KernelCache::write_back(Transfer at, Buffer data) {
   // Linux has zeroed the last page beyond its size.
   const meta::ByteRange pages = pages_of(range);
   const bool was_cached = file->origins.any_cached(range);
-  file->origins.set_copy({at.offset, pages.offset + pages.length - at.offset, meta::InlineData{std::move(data)}});
+  file->origins.set_copy(
+      {at.offset, pages.offset + pages.length - at.offset, meta::InlineData{std::move(data)}});
   if (!was_cached || file->origins.cached_copy_bytes() > kMaxWrittenBackBytes || !known->is_updating)
     scope_.spawn(invalidate_range(at.inode, pages));
   record(at.inode);

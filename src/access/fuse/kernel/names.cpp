@@ -10,7 +10,7 @@ namespace claudefs::access::fuse {
 namespace {
 
 using namespace std::chrono_literals;
-constexpr std::size_t kMaxListedNames = 256;        // of one place; GivenNames has more
+constexpr std::size_t kMaxListedNames = 256;         // of one place; GivenNames has more
 constexpr std::size_t kInvalidationsTogether = 256;  // each may need a thread
 constexpr runtime::Duration kTidyNamesEvery = 10ms;
 // A recall may have to wait for a name's timeout, so that is a fraction of the time since the last recall.
@@ -147,8 +147,8 @@ runtime::Task<void> CachedNames::revoke(InodeId place, client::Recalled recalled
   }
   for (std::size_t sent = 0; sent < names.size() && env_.now() < last; sent += kInvalidationsTogether)
     co_await invalidate_together(
-        given.directory, std::span(names).subspan(sent, std::min(kInvalidationsTogether, names.size() - sent)),
-        last);
+        given.directory,
+        std::span(names).subspan(sent, std::min(kInvalidationsTogether, names.size() - sent)), last);
   if (given.unlisted_until > env_.now()) co_await env_.executor().sleep_until(given.unlisted_until);
   // Without a lease that is being returned, a new one may have covered further names meanwhile.
   if (recalled != client::Recalled::not_held) given_.erase(place);

@@ -129,7 +129,7 @@ void PageOrigins::end_invalidation(meta::ByteRange range, u64 epoch) {
 void PageOrigins::evict() {
   std::vector<Piece> copies = in(kAll);
   std::erase_if(copies, [](const Piece& piece) { return piece.is_cached || piece.kind != Kind::copy; });
-  std::ranges::stable_sort(copies, {}, &Piece::epoch);
+  std::ranges::sort(copies, {}, &Piece::epoch);
   for (auto at = copies.begin(); at != copies.end() && uncached_bytes_ > kMaxUncachedBytes / 2; ++at)
     assign({.extent = {at->extent.offset, at->extent.length, {}}, .kind = Kind::lost, .is_cached = false});
 }
@@ -148,14 +148,16 @@ bool PageOrigins::is_file(meta::ByteRange range) const {
 }
 
 bool PageOrigins::any_cached(meta::ByteRange range) const {
-  for (auto at = first_from(range.offset); at != pieces_.end() && at->first < range.offset + range.length; ++at)
+  for (auto at = first_from(range.offset); at != pieces_.end() && at->first < range.offset + range.length;
+       ++at)
     if (at->second.is_cached) return true;
   return false;
 }
 
 std::optional<meta::ByteRange> PageOrigins::first_of_file(meta::ByteRange range, bool only_cached) const {
   const u64 end = range.offset + range.length;
-  for (auto at = first_from(range.offset); range.length != 0 && at != pieces_.end() && at->first < end; ++at) {
+  for (auto at = first_from(range.offset); range.length != 0 && at != pieces_.end() && at->first < end;
+       ++at) {
     if (at->second.kind != Kind::file || (only_cached && !at->second.is_cached)) continue;
     const u64 begin = std::max(at->first, range.offset);
     return meta::ByteRange{begin, std::min(at->second.end(), end) - begin};

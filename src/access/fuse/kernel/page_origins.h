@@ -1,5 +1,5 @@
-// What each cached page of a file held when the kernel got it. Linux writes whole pages of a mapping back, and
-// only the bytes that differ from this are the program's: docs/architecture/kernel.md#mappings.
+// What each cached page of a file held when the kernel got it. Linux writes whole pages of a mapping back,
+// and only the bytes that differ from this are the program's: docs/architecture/kernel.md#mappings.
 #pragma once
 
 #include <map>
@@ -31,8 +31,8 @@ class PageOrigins {
 
   void set(meta::ByteRange range, Kind kind);  // any but `copy`
   void set_copy(meta::Extent extent, bool may_be_zeroed = false);
-  void add(Piece piece);                        // from another process
-  void fill_gaps(meta::ByteRange range);        // with Kind::file
+  void add(Piece piece);                  // from another process
+  void fill_gaps(meta::ByteRange range);  // with Kind::file
   // Replaces what is of Kind::file in the extent's range.
   void freeze(const meta::Extent& content, Kind kind = Kind::copy);
 
@@ -44,7 +44,7 @@ class PageOrigins {
   bool any_cached(meta::ByteRange range) const;
   // The first part of the range that is of Kind::file.
   std::optional<meta::ByteRange> first_of_file(meta::ByteRange range, bool only_cached) const;
-  std::vector<Piece> in(meta::ByteRange range) const;  // ascending, and clipped
+  std::vector<Piece> in(meta::ByteRange range) const;      // ascending, and clipped
   u64 cached_copy_bytes() const { return cached_bytes_; }  // of memory
   // Includes all cached pieces that are not of Kind::file.
   meta::ByteRange cached_copies() const { return cached_bytes_ == 0 ? meta::ByteRange() : hull_; }

@@ -38,7 +38,8 @@ Task<Result<Reply>> getattr(Context& context, Request request) {
   const auto in = request.as<fuse_getattr_in>();
   AttributesFor purpose = AttributesFor::status;
   if ((in.getattr_flags & FUSE_GETATTR_FH) != 0)
-    purpose = context.fs.caching().is_direct(client::HandleId{in.fh}) ? AttributesFor::seek : AttributesFor::read;
+    purpose =
+        context.fs.caching().is_direct(client::HandleId{in.fh}) ? AttributesFor::seek : AttributesFor::read;
   client::Inode inode = co_await attributes_now(context, request.node());
   co_return attributes_reply(context, co_await update_kernel(context, std::move(inode), purpose));
 }
@@ -80,10 +81,12 @@ Task<Result<Reply>> setattr(Context& context, Request request) {
   change.caller = caller_of(context, request);
   change.call = request.call();
   if (change.size)
-    co_return attributes_reply(context, co_await context.kernel.truncate(request.node(), std::move(change),
-                                                                        context.rollbacks.may_be_rollback(request)));
+    co_return attributes_reply(context,
+                               co_await context.kernel.truncate(request.node(), std::move(change),
+                                                                context.rollbacks.may_be_rollback(request)));
   // Other permissions than the expected ones are another mount's change, which concurrent checks must obey.
-  const auto purpose = change.mode || change.uid || change.gid ? AttributesFor::change : AttributesFor::status;
+  const auto purpose =
+      change.mode || change.uid || change.gid ? AttributesFor::change : AttributesFor::status;
   client::Inode inode = co_await context.fs.set_attributes(request.node(), std::move(change));
   co_return attributes_reply(context, co_await update_kernel(context, std::move(inode), purpose));
 }

@@ -51,8 +51,9 @@ Task<Result<Reply>> write(Context& context, Request request) {
   Buffer data = request.data.slice(0, in.size);
   const Transfer at{request.node(), client::HandleId{in.fh}, in.offset, request.call()};
   const bool append = (in.flags & O_APPEND) != 0;
-  const bool is_direct_handle = context.fs.caching().is_direct(at.handle) ||
-                                (context.passthrough && context.passthrough->is_retired(request.header.nodeid));
+  const bool is_direct_handle =
+      context.fs.caching().is_direct(at.handle) ||
+      (context.passthrough && context.passthrough->is_retired(request.header.nodeid));
   if ((in.write_flags & FUSE_WRITE_CACHE) != 0) {
     co_await context.kernel.write_back(at, std::move(data));
   } else if ((in.write_flags & FUSE_WRITE_LOCKOWNER) == 0 && !is_direct_handle) {

@@ -25,13 +25,15 @@ client::OpenFlags flags_of(const Context& context, u32 flags, u32 open_flags) {
   return out;
 }
 
-fuse_open_out open_out_of(const Context& context, const client::Opened& opened, const client::OpenFlags& flags, u32 kernel_flags) {
+fuse_open_out open_out_of(const Context& context, const client::Opened& opened,
+                          const client::OpenFlags& flags, u32 kernel_flags) {
   fuse_open_out out{};
   out.fh = opened.handle.value;
   // Without FOPEN_KEEP_CACHE the kernel drops its pages of the file. That is needed if another client has
   // written to it.
   out.open_flags = opened.keep_cache ? FOPEN_KEEP_CACHE : 0;
-  if (flags.write ? flags.past_cache : detail::opens_direct(context, kernel_flags, opened.is_being_written)) out.open_flags |= FOPEN_DIRECT_IO;
+  if (flags.write ? flags.past_cache : detail::opens_direct(context, kernel_flags, opened.is_being_written))
+    out.open_flags |= FOPEN_DIRECT_IO;
   return out;
 }
 

@@ -10,10 +10,10 @@
 
 #include "base/id_map.h"
 #include "client/detail/common.h"
-#include "client/detail/leases/lease_clock.h"
-#include "client/detail/names/fragments.h"
 #include "client/detail/leases/known_names.h"
+#include "client/detail/leases/lease_clock.h"
 #include "client/detail/names/case_index.h"
+#include "client/detail/names/fragments.h"
 #include "client/detail/session/shard_leaders.h"
 #include "meta/get_files.h"
 

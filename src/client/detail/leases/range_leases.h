@@ -8,8 +8,7 @@ namespace claudefs::client {
 
 class RangeLeases {
  public:
-  RangeLeases(ClusterSession& session, LeaseCache& leases, ShardLeaders& leaders,
-              WriteLeases& write_leases)
+  RangeLeases(ClusterSession& session, LeaseCache& leases, ShardLeaders& leaders, WriteLeases& write_leases)
       : session_(session), leases_(leases), leaders_(leaders), write_leases_(write_leases) {}
 
   bool should_use(const OpenFile& file) const;

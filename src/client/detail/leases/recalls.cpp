@@ -16,9 +16,8 @@ Wanted reason_of(const meta::Recall& recall) {
 }  // namespace
 
 Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
-                 LeaseClock& clock, OpenFiles& files, PurgeGuard& purge_guard,
-                 WriteLeases& write_leases, WriteBack& write_back, Delegations& held, Promises& promises,
-                 InheritedLeases& inherited)
+                 LeaseClock& clock, OpenFiles& files, PurgeGuard& purge_guard, WriteLeases& write_leases,
+                 WriteBack& write_back, Delegations& held, Promises& promises, InheritedLeases& inherited)
     : common_(common),
       session_(session),
       leases_(leases),
@@ -175,7 +174,8 @@ Task<void> Recalls::give_back(meta::Recall recall, Wanted wanted) {
   if (!recall.keep_read) {
     co_await promises_.take_back(inode);
     // Requests are still answered meanwhile: one that waits may hold a lock that the cache needs.
-    co_await common_.cache->revoke(inode, leases_.knows_names(inode) ? Recalled::held_with_names : Recalled::held);
+    co_await common_.cache->revoke(inode,
+                                   leases_.knows_names(inode) ? Recalled::held_with_names : Recalled::held);
   }
   if (leases_.granted(inode) == LeaseMode::none || session != session_.id()) co_return;
   co_await leases_.end_uses(inode);

@@ -14,9 +14,8 @@ namespace claudefs::client {
 class Recalls {
  public:
   Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
-          LeaseClock& clock, OpenFiles& files, PurgeGuard& purge_guard,
-          WriteLeases& write_leases, WriteBack& write_back, Delegations& held, Promises& promises,
-          InheritedLeases& inherited);
+          LeaseClock& clock, OpenFiles& files, PurgeGuard& purge_guard, WriteLeases& write_leases,
+          WriteBack& write_back, Delegations& held, Promises& promises, InheritedLeases& inherited);
 
   // Has everything written back, and uses no lease any more. The leaders still count on them, and will ask.
   Task<void> leave_all();

@@ -172,7 +172,8 @@ bool Lender::lend_name(InodeId directory, const std::string& name, InodeId inode
 void Lender::lend_names(InodeId directory, const std::string& name) {
   const InodeId place = state_.fragments.place_of(directory, name);
   const std::optional<InodeId> inode = state_.leases.name(place, name);
-  if (!inode || user_ == nullptr || !user_->may_lend_names(directory, place) || lend_place(place) == nullptr) return;
+  if (!inode || user_ == nullptr || !user_->may_lend_names(directory, place) || lend_place(place) == nullptr)
+    return;
   Lent* const lent = &lent_[place];
   (void)lend_name(directory, name, *inode, *lent, true);
   std::size_t added = 0;
@@ -188,8 +189,8 @@ bool Lender::may_lend_for_writing(HandleId id, const Handle& handle) const {
   const OpenFile& file = *handle.file;
   const InodeId inode = file.id();
   const Inode* const leased = state_.leases.attributes(inode);
-  return leased != nullptr && state_.leases.held(inode) == LeaseMode::write &&
-         handle.flags.write && state_.files.check_may_change(id) && !state_.promises.has(inode) &&
+  return leased != nullptr && state_.leases.held(inode) == LeaseMode::write && handle.flags.write &&
+         state_.files.check_may_change(id) && !state_.promises.has(inode) &&
          state_.leases.knows_no_capability(inode) && state_.leases.knows_no_set_id(inode) &&
          !meta::is_protected(*leased) && !meta::may_deny(*leased, meta::kShareWrite) &&
          file.changes.empty() && !file.range_lease.held && file.dropping_pages == 0 &&

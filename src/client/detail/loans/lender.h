@@ -48,8 +48,8 @@ class Lender final : public Lending {
   void abandon();  // the client is being destroyed
 
   void note_size(InodeId inode, u64 size) override;
-  void note_access_time(InodeId inode);     // it has changed
-  void note_extents(InodeId inode);         // more are known
+  void note_access_time(InodeId inode);  // it has changed
+  void note_extents(InodeId inode);      // more are known
 
   // For proxies. The last two fill in the answer's attributes and basis.
   bool may_lend() const;

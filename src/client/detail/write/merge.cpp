@@ -25,7 +25,8 @@ std::vector<DirtySet::Piece> changed_runs(u64 offset, const Buffer& base, const 
 
 void merge_changes(ByteSpan base, ByteSpan changed, MutableByteSpan current) {
   CFS_CHECK(base.size() == changed.size() && base.size() == current.size());
-  for (std::size_t i = 0; i < current.size(); ++i) current[i] = changed[i] != base[i] ? changed[i] : current[i];
+  for (std::size_t i = 0; i < current.size(); ++i)
+    current[i] = changed[i] != base[i] ? changed[i] : current[i];
 }
 
 }  // namespace claudefs::client

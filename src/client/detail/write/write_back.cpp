@@ -257,7 +257,8 @@ Task<Result<void>> WriteBack::write_through(Write write) {
   for (;;) {
     if (session_.is_replaying()) co_await session_.replayed();
     if (write.is_cached && file->dropping_pages != 0) {
-      for (const DirtySet::Piece& piece : write.pieces) files_.divert_stale_pages(*file, piece.offset, piece.data);
+      for (const DirtySet::Piece& piece : write.pieces)
+        files_.divert_stale_pages(*file, piece.offset, piece.data);
       co_return Result<void>();
     }
     // After a wait the locks may be gone, and other clients may have written under theirs.
@@ -267,7 +268,8 @@ Task<Result<void>> WriteBack::write_through(Write write) {
     file->write_back.session = session_.id();
     file->write_back.is_one_write = true;
     file->write_back.call = write.call;
-    for (const DirtySet::Piece& piece : write.pieces) file->flushing.write(piece.offset, piece.data, write.append);
+    for (const DirtySet::Piece& piece : write.pieces)
+      file->flushing.write(piece.offset, piece.data, write.append);
     file->written_at = session_.stamp();
     files_.recount(*file);
     Result<void> done = co_await committer_.commit_bytes(file, FlushMode::everything).result();

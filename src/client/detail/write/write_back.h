@@ -12,8 +12,7 @@ namespace claudefs::client {
 class WriteBack {
  public:
   WriteBack(Common common, ClusterSession& session, OpenFiles& files, LeaseCache& leases,
-            const ShardLeaders& leaders, WriteLeases& write_leases, Delegations& held,
-            Allowances& allowances)
+            const ShardLeaders& leaders, WriteLeases& write_leases, Delegations& held, Allowances& allowances)
       : common_(common),
         session_(session),
         files_(files),

@@ -92,9 +92,8 @@ inline Changes changes_of(const Request& request) {
       return (request.as<fuse_open_in>().flags & O_TRUNC) != 0 ? Changes::attributes : Changes::nothing;
     case FUSE_SETATTR:
     case FUSE_SETXATTR:
-      return Changes::attributes;
     case FUSE_REMOVEXATTR:
-      return request.names[0] == kInodeLockXattr ? Changes::nothing : Changes::attributes;
+      return Changes::attributes;
     case FUSE_CREATE:
     case FUSE_MKNOD:
     case FUSE_MKDIR:

@@ -1,10 +1,10 @@
 #include "access/fuse/detail/failover/proxy.h"
 
+#include "access/fuse/detail/negotiate.h"
 #include "access/fuse/detail/packet_reader.h"
 #include "access/fuse/detail/spread_device.h"
 #include "runtime/patient_device.h"
 #include "runtime/queued_device.h"
-#include "access/fuse/detail/negotiate.h"
 
 namespace claudefs::access::fuse {
 namespace detail::failover {
@@ -61,18 +61,10 @@ void Proxy::add_site(client::FileSystem& files) {
   Site& site = current();
   SessionOptions options = options_;
   options.readers = 1;
-  for (const auto start : {&SessionOptions::refresh, &SessionOptions::lock_inode})
-    if (options.*start)
-      options.*start = [this, &site, start](u64 site_node, u32) {
-        const NodePtr node = &site == &current() ? nodes_.find_bound(site_node) : nullptr;
-        return node ? (options_.*start)(node->id, static_cast<u32>(node->generation)) : nullptr;
-      };
-  // Its request would go to the current site's session.
-  if (options.probe)
-    options.probe = [this, &site] { return &site == &current() ? options_.probe() : nullptr; };
   site.files = &files;
   site.session = std::make_unique<Session>(env_, std::make_unique<SiteDevice>(*this, site), files, options);
-  if (!init_.empty()) site.session->take_over({.init = init_, .maps_direct_descriptors = allows_direct_mmap(init_)});
+  if (!init_.empty())
+    site.session->take_over({.init = init_, .maps_direct_descriptors = allows_direct_mmap(init_)});
   scope_.spawn(run_site(&site));
 }
 

@@ -112,7 +112,7 @@ Task<Result<bool>> FileCache::write_copy(Job job, client::HandleId source, std::
   u32 checksum = 0;
   for (u64 offset = 0; offset < job.key.size; offset += kPieceBytes) {
     const u64 length = std::min(kPieceBytes, job.key.size - offset);
-    Result<client::ReadResult> got = co_await fs_.read_past_cache(source, offset, length).result();
+    Result<client::ReadResult> got = co_await fs_.read(source, offset, length).result();
     if (!got || got->size() != length || paused_ || entry.obsolete) co_return false;
     const Result<client::Inode> now = co_await fs_.get_attributes(job.inode).result();
     if (!now || (key_of(*now) != job.key && !CFS_MUTANT(fuse_copy_mixes_versions))) co_return false;
