@@ -208,7 +208,6 @@ NIGHTLY = [
     ], needs=["build"]),
     Part("cluster-seeds", "the cluster scenarios with random operations, from fresh seeds", [
         f"{CLUSTER} --seed $SEED",
-        f"CONSISTENCY_SEED=$SEED {CLUSTER} consistency",
     ], needs=["build", "lab"]),
     Part("fuzz", "the fuzz target of every parser", ["tools/fuzz $SEARCH_SECONDS"], needs=["setup"]),
     Part("timing", "bounds on pauses and rates, one scenario at a time; needs an idle machine", [

@@ -10,6 +10,7 @@ import itertools
 
 CELL = 500  # not a divisor of the page size
 ZEROS = "0"
+CACHED_VIEWS = ("early", "load", "asynchronous", "copy_file_range")  # ways to read that use the kernel's pages or size
 
 
 def content_of(value, cells=1):
@@ -56,6 +57,9 @@ class Op:
     def is_on_mount(self):
         return self.client.startswith("mount")
 
+    def is_cached_view(self, caches_all):
+        return self.kind == "read" and self.is_on_mount and (self.how in CACHED_VIEWS or caches_all and self.how != "direct")
+
     def overlaps(self, other):
         return other.begin < self.end and other.end > self.begin
 
@@ -79,8 +83,8 @@ class Violation:
 
 
 class FileHistory:
-    def __init__(self, ops, can_refresh):
-        self.can_refresh = can_refresh
+    def __init__(self, ops, caches_all):
+        self.caches_all = caches_all
         self.is_log = any(op.kind == "append" for op in ops)
         self.writes = [op for op in ops if op.kind in ("write", "append")]
         self.truncations = [Op("truncate", ops[0].file, -2, -1, how="(creation)")]
@@ -98,15 +102,14 @@ class FileHistory:
         return [op for op in changes if op.begin < read.end and op.end >= latest]
 
     def remote_cuts(self, read):
-        """docs/limits.md: a read during another mount's truncation, or after one without a refresh; not O_DIRECT."""
-        if not read.is_on_mount or read.how == "direct" or not any(map(read.overlaps, self.writes + self.truncations)):
+        """docs/limits.md: a cached view of a file that another mount has truncated, while it keeps changing."""
+        if not read.is_cached_view(self.caches_all) or not any(map(read.overlaps, self.writes + self.truncations)):
             return []
-        return [op for op in self.truncations if op.client not in ("", read.client) and op.begin < read.end
-                and (op.overlaps(read) or not self.can_refresh)]
+        return [op for op in self.truncations if op.client not in ("", read.client) and op.begin < read.end]
 
     def may_miss(self, read, extension):
-        """docs/limits.md: a read during an attribute change on the same mount may miss another mount's extension."""
-        return (read.is_on_mount and extension.client != read.client
+        """docs/limits.md: during a local attribute change, a cached view may miss another mount's extension."""
+        return (read.is_cached_view(self.caches_all) and extension.client != read.client
                 and any(op.client == read.client and op.overlaps(read) for op in self.attribute_changes))
 
     def wrong_cell(self, read, cell, seen):
@@ -207,8 +210,8 @@ def wrong_mtimes(ops):
             yield Violation("a directory's mtime misses a change", [earlier, missed[0], later])
 
 
-def violations(history, can_refresh=True):
-    """Also yields those that the manual lists as exceptions, with `is_exempt`."""
+def violations(history, caches_all=False):
+    """Also yields those that the manual lists as exceptions, with `is_exempt`. `caches_all`: page-cache=all."""
     by_file = collections.defaultdict(list)
     for op in history:
         by_file[op.file].append(op)
@@ -223,7 +226,7 @@ def violations(history, can_refresh=True):
         misplaced = list(place_appends(ops))
         yield from misplaced
         if not misplaced:
-            file = FileHistory(ops, can_refresh)
+            file = FileHistory(ops, caches_all)
             for read in ops:
                 if read.kind == "read" and (found := file.check(read)):
                     yield found

@@ -15,6 +15,7 @@ import sys
 import time
 
 from consistency_model import CELL, cells_of, content_of
+from linux_aio import Context
 
 ROUND_SECONDS = 2  # then all turn to new files, so that files keep growing and stay small
 CELLS_PER_SECOND = 60
@@ -64,7 +65,11 @@ class Worker:
         with self.record("write", self.name(kind), at=at, count=count, value=self.new_value()) as op:
             self.pwrite(self.files[kind], content_of(op["value"], count), at * CELL)
 
-    def read(self, kind, at, count, how="pread"):
+    def plain_way(self):
+        return "pread"
+
+    def read(self, kind, at, count, how=None):
+        how = how or self.plain_way()
         with self.record("read", self.name(kind), at=at, count=count, how=how) as op:
             op["cells"] = cells_of(getattr(self, how)(self.files[kind], count * CELL, at * CELL))
 
@@ -121,12 +126,28 @@ class Worker:
 class KernelWorker(Worker):
     open, rename, pread, pwrite, ftruncate = map(staticmethod, (open, os.rename, os.pread, os.pwrite, os.ftruncate))
 
+    def __init__(self, setup):
+        super().__init__(setup)
+        self.aio, self.next_early = Context(), {}
+
+    def open_early(self):
+        """Opens the files of the next round before their writers, so that these descriptors use the page cache."""
+        self.early_files = self.next_early.pop(self.round, None) or {}
+        for fd in self.early_files.values():
+            self.opened.callback(os.close, fd)
+        paths = {kind: f"{self.top}/{kind}-{self.round + 1}" for kind in KINDS}
+        for path in paths.values():
+            os.close(os.open(path, os.O_RDONLY | os.O_CREAT, 0o644))
+            os.utime(path, (0, 0))
+        self.next_early[self.round + 1] = {kind: os.open(path, os.O_RDONLY) for kind, path in paths.items()}
+
     def descriptor(self, name, flags):
         fd = os.open(f"{self.top}/{name}", flags, 0o644)
         self.opened.callback(os.close, fd)
         return fd
 
     def open_files(self):
+        self.open_early()
         self.files = {kind: self.descriptor(self.name(kind), os.O_RDWR | os.O_CREAT) for kind in KINDS}
         self.appender = self.descriptor(self.name("log"), os.O_WRONLY | os.O_APPEND)
         self.copy = self.descriptor(f"copy-{self.setup['process']}", os.O_RDWR | os.O_CREAT)
@@ -134,7 +155,17 @@ class KernelWorker(Worker):
     def write_to_end(self, data):
         os.write(self.appender, data)
 
-    # These three do not make Linux ask for the size, so they follow a lock or fstat.
+    def early(self, fd, length, offset):
+        kind = next(kind for kind, writable in self.files.items() if writable == fd)
+        return os.pread(self.early_files.get(kind, fd), length, offset)
+
+    def plain_way(self):
+        return self.random.choice(("pread", "pread", "early"))
+
+    # These do not make Linux ask for the size, so they follow a lock or fstat.
+
+    def asynchronous(self, fd, length, offset):
+        return self.aio.read(fd, length, offset)
 
     def sendfile(self, fd, length, offset):
         with open(os.memfd_create("target"), "rb") as target:
@@ -169,7 +200,8 @@ class KernelWorker(Worker):
             return os.pread(file.fileno(), length, offset)
 
     def any_way(self):
-        return self.random.choice(("pread", "sendfile", "splice", "copy_file_range", "load", "direct"))
+        return self.random.choice(("pread", "sendfile", "splice", "copy_file_range", "load", "direct", "early",
+                                   "asynchronous"))
 
     def read_after_stat(self):
         kind = self.random.choice(("blocks", "mapped", "log"))
@@ -196,19 +228,26 @@ class KernelWorker(Worker):
             self.read("blocks", at, count)
             self.write("blocks", at, 1)
 
-    def change_mapped(self):
-        """A store writes back its whole page, so every writer of this file locks all of it."""
-        (at, count), fd = self.place(), self.files["mapped"]
-        with self.locked("mapped", 0, WHOLE):
-            self.read("mapped", at, count, self.any_way())
+    def store(self, kind, at, count):
+        fd = self.files[kind]
+        with self.record("write", self.name(kind), at=at, count=count, value=self.new_value(), how="msync") as op:
             size = os.fstat(fd).st_size
             if size < (at + count) * CELL:
-                return self.write("mapped", at, count)
-            value = self.new_value()
-            with self.record("write", self.name("mapped"), at=at, count=count, value=value, how="msync"):
-                with mmap.mmap(fd, size) as view:
-                    view[at * CELL:(at + count) * CELL] = content_of(value, count)
-                    view.flush()
+                op["how"] = ""
+                return os.pwrite(fd, content_of(op["value"], count), at * CELL)
+            with mmap.mmap(fd, size) as view:
+                view[at * CELL:(at + count) * CELL] = content_of(op["value"], count)
+                view.flush()
+
+    def change_mapped(self):
+        at, count = self.place()
+        with self.locked("mapped", 0, WHOLE):
+            self.read("mapped", at, count, self.any_way())
+            self.store("mapped", at, count)
+
+    def store_blocks(self):
+        """Without a lock, so others write to the same pages meanwhile."""
+        self.store("blocks", *self.place())
 
     def change_mode(self):
         with self.record("chmod", self.name("log")):
@@ -222,8 +261,8 @@ class KernelWorker(Worker):
                 os.unlink(f"{self.top}/lock-file")
 
     def actions(self):
-        return super().actions() | {self.sieve: 4, self.change_mapped: 2, self.read_after_stat: 4,
-                                    self.change_mode: 0.3, self.use_lock_file: 1}
+        return super().actions() | {self.sieve: 4, self.change_mapped: 2, self.store_blocks: 3,
+                                    self.read_after_stat: 4, self.change_mode: 0.3, self.use_lock_file: 1}
 
 
 class ShrinkingWorker(KernelWorker):

@@ -14,7 +14,7 @@ import sys
 import time
 
 from bad_cluster import one_line
-from lib import Playground, call, check, claudefs, clean_environment, kill_mount, mount_metrics, must, wait_for
+from lib import Playground, call, check, check_timing, claudefs, clean_environment, kill_mount, mount_metrics, must, wait_for
 
 SCENARIO = {"area": "client", "limit": 600,
             "gate": ["swap", "names", "mapped", "shared_writers", "times", "locks", "many_processes"]}
@@ -231,7 +231,7 @@ def shared_writers(mounts, count):
         answers = [writer.communicate(timeout=100)[0] for writer in writers]
         check(all(writer.returncode == 0 for writer in writers), "%s: a write failed" % kind)
         slowest[kind] = max(float(answer) for answer in answers)
-        check(slowest[kind] < 2, "%s: a write took %.1f s" % (kind, slowest[kind]))
+        check_timing(slowest[kind] < 2, "%s: a write took %.1f s" % (kind, slowest[kind]))
         for path in paths:
             content = open(path, "rb").read()
             if kind == "append":
@@ -356,7 +356,7 @@ def locks(mounts, pg, nodes):
         check(False, "two hold one lock")
     except Woken:
         pass
-    check(time.monotonic() - began < 3, "a signal ends the wait only after %.1f s" % (time.monotonic() - began))
+    check_timing(time.monotonic() - began < 3, "a signal ends the wait only after %.1f s" % (time.monotonic() - began))
     waiter = subprocess.Popen([sys.executable, "-c", "import fcntl,os,sys\nfd=os.open(sys.argv[1],os.O_RDWR)\n"
                                "fcntl.lockf(fd,fcntl.LOCK_EX,10)", paths[0]])
     time.sleep(0.5)

@@ -1,14 +1,13 @@
 """Processes on several mounts and the library use a few shared files at random, while nodes die and links fail; the
 recorded history keeps the manual's promises.
 
-CONSISTENCY_SEED and CONSISTENCY_SECONDS choose the operations and the length of each step. Timing is not repeatable.
+`run --seed` and CONSISTENCY_SECONDS choose the operations and the length of each step. Timing is not repeatable.
 Unless CLAUDEFS_REACTORS is set, the second mount has two reactors, and the other processes have four.
 """
 import base64
 import collections
 import contextlib
 import fcntl
-import itertools
 import json
 import mmap
 import os
@@ -18,13 +17,13 @@ import subprocess
 import sys
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from consistency_model import CELL, ZEROS, Op, cells_of, content_of, violations
 from consistency_worker import KINDS, ROUND_SECONDS, WHOLE
-from lib import (HERE, IS_ROOT, ROOT, Playground, Skip, call, check, claudefs, clean_environment, enter_own_network,
-                 guest_command, must, processes_of, stop_process, tail, wait_for)
+from lib import (HERE, IS_ROOT, ROOT, SEED, Playground, Skip, call, check, claudefs, clean_environment, enter_own_network,
+                 guest_command, must, tail, wait_for)
+from page_cache_tools import CACHES_ALL
 from s3_gateways import S3Gateway
 from snapshot_tools import snapshot
 from test_libraries import environment
@@ -34,6 +33,7 @@ SCENARIO = {"area": "client", "limit": 1200,
             "gate": ["model", "calm", "shrinking", "dirty_mapping", "truncated_log", "extended_twice", "seeks",
                      "shared_directory", "faults"]}
 PROCESSES_PER_MOUNT = 3
+MAX_EXEMPT_SHARE = 0.02  # of the reads through cached views
 
 
 def model():
@@ -81,7 +81,7 @@ def model_exceptions():
     def change(kind, client, begin, at=0, value=""):
         return Op(kind, "f", begin, begin + 1, client, at=at, count=int(kind == "write"), value=value)
 
-    def read(cells, how="pread", client=here):
+    def read(cells, how="early", client=here):
         return Op("read", "f", 10, 11, client, how=how, count=3, cells=list(cells))
 
     written = [change("write", there, 0, 0, "o"), change("write", there, 2, 0, "x"), change("write", there, 2, 1, "y")]
@@ -112,11 +112,12 @@ def model_exceptions():
         "the library": [cut, busy, read("x0", client="library")],
         "a file at rest": [cut, read("x0")],
         "a local truncation": [change("truncate", here, 4, 1), busy, read("x0")]}
-    for can_refresh in (False, True):
-        allowed = [name for name in exempt if not (can_refresh and name.endswith("past the end"))]
-        wrong = [name for name, history in (exempt | refused).items()
-                 if [each.is_exempt for each in violations(written + history, can_refresh)] != [name in allowed]]
-        check(not wrong, f"wrongly exempt or refused: {wrong}, {can_refresh=}")
+    direct = {"direct zeros": [cutting, read("x00", how="pread")], "direct and short": [chmod, read("x", how="pread")]}
+    for caches_all in (False, True):
+        allowed = exempt | direct if caches_all else exempt
+        wrong = [name for name, history in (exempt | direct | refused).items()
+                 if [each.is_exempt for each in violations(written + history, caches_all)] != [name in allowed]]
+        check(not wrong, f"wrongly exempt or refused: {wrong}, {caches_all=}")
 
 
 def content_or_nothing(*path):
@@ -128,7 +129,7 @@ class Run:
     def __init__(self, pg, mounts, name, seconds, with_library=True):
         self.with_library = with_library
         self.pg, self.mounts, self.name, self.seconds = pg, mounts, name, seconds
-        self.seed = int(os.environ.get("CONSISTENCY_SEED") or random.randrange(10**9))
+        self.seed = SEED
         self.random = random.Random(self.seed)
         Path(mounts[0], name).mkdir(exist_ok=True)
         Path(mounts[0], name, "current").write_bytes(content_of("first"))
@@ -185,14 +186,17 @@ class Run:
         return self.verdict(expected)
 
     def verdict(self, expected):
-        wrong = list(violations(self.history, can_refresh=IS_ROOT))
+        wrong = list(violations(self.history, CACHES_ALL))
         found = [violation for violation in wrong if not violation.is_exempt]
         counts = collections.Counter(op.kind for op in self.history)
         examples = {(*filter(str.isalpha, each.promise), each.ops[0].how): each for each in reversed(found)}
         check(not found, f"seed {self.seed}: {len(found)} violations in {len(self.history)} operations\n"
               + "\n".join(map(str, examples.values())))
         check(min(counts[kind] for kind in expected) > 0, f"too little was done: {counts}")
-        return f"seed {self.seed}: {len(self.history)} operations, {len(wrong)} documented exceptions"
+        views = sum(op.is_cached_view(CACHES_ALL) for op in self.history)
+        exempt = f"{len(wrong)} documented exceptions in {views} reads of cached views"
+        check(len(wrong) <= max(2, MAX_EXEMPT_SHARE * views), f"seed {self.seed}: {exempt}, such as\n{wrong[:1]}")
+        return f"seed {self.seed}: {len(self.history)} operations, {exempt}"
 
 
 @contextlib.contextmanager
@@ -274,7 +278,7 @@ def dirty_mapping(mounts):
 
 
 def write_after_stores(mounts):
-    """Linux writes whole pages of a mapping back, so they must all arrive before another mount's write."""
+    """Linux writes whole pages of a mapping back, which must not undo another mount's write."""
     for pages in (4, 100):
         local, remote = (Path(mount, f"stored-{pages}") for mount in mounts[:2])
         remote.write_bytes(b"." * 4096 * pages)
@@ -320,46 +324,10 @@ def read_after_truncations(remote, local, modes):
                 appender.communicate()
 
 
-def truncated_log(pg, mounts):
+def truncated_log(mounts):
     """An append makes Linux ignore the size in a reply, or restores the size that it has read earlier."""
     for n, modes in enumerate(([os.O_WRONLY], [os.O_WRONLY] * 3, [os.O_RDWR] * 2)):
         read_after_truncations(f"{mounts[0]}/truncated-{n}", f"{mounts[1]}/truncated-{n}", modes)
-    if not IS_ROOT:
-        return
-    mount, writable = pg.mount_again("read-only"), Path(pg.work, "writable")
-    writable.mkdir()
-    must(["mount", "--bind", mount, writable])
-    try:
-        must(["mount", "-o", "remount,bind,ro", mount])
-        read_after_truncations(f"{mounts[0]}/truncated-bound", writable / "truncated-bound", [os.O_WRONLY] * 3)
-    finally:
-        must(["umount", "--lazy", writable])
-
-
-def covered_mount_point(pg, mounts):
-    """The mount's thread cannot take an inode's lock through a mount point that another file system covers."""
-    if not IS_ROOT:
-        raise Skip("needs root")
-    mount, bound = pg.mount_again("covered"), Path(pg.work, "covered-bound")
-    bound.mkdir()
-    must(["mount", "--bind", mount, bound])
-
-    def warnings_after_extension(size):
-        with open(bound / f"covered-{size}", "w+b", buffering=0) as file:
-            Path(mounts[0], f"covered-{size}").write_bytes(b"r" * size)
-            fcntl.lockf(file, fcntl.LOCK_SH)
-            check(file.read() == b"r" * size, f"a read misses the size {size}")
-        return Path(pg.directory, "covered.log").read_text().count("cannot wait for local writes")
-
-    try:
-        check(warnings_after_extension(100) == 0, "the mount warns although its mount point is in place")
-        must(["mount", "--make-private", mount])
-        must(["mount", "-t", "tmpfs", "cover", mount])
-        counts = [warnings_after_extension(size) for size in (200, 300)]
-        must(["umount", mount])
-        check(counts == [1, 1], f"the mount should warn once, but the counts are {counts}")
-    finally:
-        must(["umount", "--lazy", bound])
 
 
 def extended_twice(mounts):
@@ -379,31 +347,6 @@ def extended_twice(mounts):
             check(os.pread(file.fileno(), 500, 500) == b"r" * 500, f"{name}: another mount's bytes read as zeros")
 
 
-# After a line of input, it writes at the lowest priority.
-WRITER = """
-import os, sys
-fd = os.open(sys.argv[1], os.O_RDWR)
-os.pwrite(fd, b"l" * 500, 0)
-os.fsync(fd)
-os.sched_setaffinity(0, [int(sys.argv[2])])
-os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
-print(flush=True)
-input()
-os.pwrite(fd, b"l", 3000)
-"""
-# After a line of input, it keeps a processor from others.
-SPINNER = """
-import os, sys, time
-os.sched_setaffinity(0, [int(sys.argv[1])])
-os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
-print(flush=True)
-input()
-end = time.monotonic() + 0.4
-while time.monotonic() < end:
-    pass
-"""
-
-
 def prepared(program, *arguments):
     child = subprocess.Popen([sys.executable, "-c", program, *map(str, arguments)], stdin=subprocess.PIPE,
                              stdout=subprocess.PIPE, bufsize=0)
@@ -411,70 +354,8 @@ def prepared(program, *arguments):
     return child
 
 
-@contextlib.contextmanager
-def free_processor(pg, processor):
-    """Moves this process and the playground to the other processors."""
-    others = os.sched_getaffinity(0) - {processor}
-    threads = [int(task.name) for pid in (os.getpid(), *processes_of(pg.directory))
-               for task in Path(f"/proc/{pid}/task").glob("*")]
-    with contextlib.ExitStack() as restore:
-        for thread in threads:
-            with contextlib.suppress(OSError):  # it has ended, or belongs to io_uring
-                restore.callback(call, ["taskset", "-pc", ",".join(map(str, os.sched_getaffinity(thread))), thread])
-                os.sched_setaffinity(thread, others)
-        yield
-
-
-def read_beside_stalled_writer(pid, local, remote, processor, is_killed, locks):
-    with open(local, "w+b", buffering=0) as file:
-        spinner, writer = prepared(SPINNER, processor), prepared(WRITER, local, processor)
-        with open(remote, "ab") as other:
-            other.write(b"r" * 2000)
-        remote.stat()
-        stop_process(pid)
-        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_WILLNEED)  # locks the page
-        writer.stdin.write(b"\n")  # it reads the size, and waits for the page
-        time.sleep(0.2)
-        spinner.stdin.write(b"\n")
-        time.sleep(0.02)
-        os.kill(pid, signal.SIGCONT)
-        time.sleep(0.1)  # the page is read and unlocked, but the writer cannot run
-        if is_killed:  # it then zeroes the cached page, and sends no request
-            for _ in range(4):
-                os.fstat(file.fileno())
-                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_WILLNEED)
-                time.sleep(0.015)
-            writer.kill()
-        os.fstat(file.fileno())  # its reply must not spare the read its request
-        if locks:
-            fcntl.lockf(file, fcntl.LOCK_EX, 2000, 500)
-        for _ in range(3):  # until Linux needs no request
-            os.pread(file.fileno(), 2000, 500)
-        stop_process(pid)  # so that it cannot hear of the write
-        spinner.wait(60)
-        time.sleep(0.2)
-        threading.Timer(0.1, os.kill, (pid, signal.SIGCONT)).start()
-        seen = os.pread(file.fileno(), 2000, 500)
-        check(writer.wait(60) == 0 or is_killed, "the write failed")
-    return seen
-
-
-def stalled_writer(pg, mounts):
-    """As `extended_twice`, but the writer has read the old size before a read, and zeroes the page after it."""
-    if not IS_ROOT or len(os.sched_getaffinity(0)) < 2 or call(["chrt", "--fifo", "1", "true"]).code != 0:
-        raise Skip("needs root, real-time priority and two processors")
-    pid = int(Path(pg.directory, "mount1.pid").read_text())
-    # On the processor that completes disk requests, the spinner delays the lock too.
-    cases = itertools.product(sorted(os.sched_getaffinity(0))[:2], (False, True), (False, True))
-    for number, (processor, is_killed, locks) in enumerate(cases):
-        remote, local = (Path(mount, f"stalled-writer-{number}") for mount in mounts[:2])
-        with free_processor(pg, processor):
-            seen = read_beside_stalled_writer(pid, local, remote, processor, is_killed, locks)
-        check(seen == b"r" * 2000, f"another mount's bytes read as zeros: {is_killed=}, {locks=}")
-
-
 def seeks(mounts):
-    """`lseek` sends the request of a read while it holds the inode's lock, so it must not wait for that lock."""
+    """`lseek` uses the kernel's size, and holds the inode's lock while it asks for it."""
     remote, local = (Path(mount, "seeks") for mount in mounts[:2])
     with open(local, "w+b", buffering=0) as file, open(remote, "ab", buffering=0) as other:
         for size in range(1, 21):
@@ -482,51 +363,8 @@ def seeks(mounts):
             check(file.seek(0, os.SEEK_END) == size, "the end is not where another mount has left it")
 
 
-# Its buffer maps a file of a stopped mount, so it holds the inode's lock without a request.
-BLOCKED_WRITER = """
-import mmap, os, sys
-fd, source = os.open(sys.argv[1], os.O_RDWR), open(sys.argv[2], "rb")
-os.pwrite(fd, b"l" * 500, 0)
-os.fsync(fd)
-view = mmap.mmap(source.fileno(), 1, prot=mmap.PROT_READ)
-print(flush=True)
-input()
-os.pwrite(fd, view, 3000)
-"""
-
-
-def blocked_writer(pg, mounts):
-    """A read waits for an earlier write however long that takes, also while the mount is handed over."""
-    if not IS_ROOT:
-        raise Skip("needs root")
-    reading, stopped = pg.mount_again("reading"), pg.mount_again("stopped")
-    for hands_over in (False, True):
-        remote, local = (Path(mount, f"blocked-writer-{hands_over}") for mount in (mounts[0], reading))
-        Path(f"{remote}.source").write_bytes(b"l")
-        with open(local, "w+b", buffering=0) as file, ThreadPoolExecutor() as pool:
-            writer = prepared(BLOCKED_WRITER, local, f"{stopped}/{remote.name}.source")
-            pid = int(Path(pg.directory, "stopped.pid").read_text())
-            with open(remote, "ab") as other:
-                other.write(b"r" * 2000)
-            stop_process(pid)
-            try:
-                writer.stdin.write(b"\n")
-                time.sleep(0.5)
-                read = pool.submit(os.pread, file.fileno(), 2000, 500)
-                time.sleep(0.5 if hands_over else 6)
-                if hands_over:
-                    must([claudefs(), "mount", "--replace", reading], env=clean_environment(pg.work))
-                    time.sleep(0.5)
-                check(not read.done(), f"a read has overtaken an earlier write: {hands_over=}")
-            finally:
-                os.kill(pid, signal.SIGCONT)
-            check(read.result(60) == b"r" * 2000 and writer.wait(60) == 0, "the read or the write has failed")
-    pg.umount(reading)
-    pg.umount(stopped)
-
-
 def other_pid_namespace(pg, mounts):
-    """A process that takes a mount over from another PID namespace cannot recognise its own requests."""
+    """Coherence needs no look at the callers, so a process in another PID namespace gives it too."""
     if not IS_ROOT:
         raise Skip("needs root")
     mount = pg.mount_again("taken")
@@ -541,8 +379,6 @@ def other_pid_namespace(pg, mounts):
                 Path(mounts[0], "taken").write_bytes(b"r" * size)
                 check(os.pread(file.fileno(), 10000, 0) == b"r" * size, f"a read misses the size {size}")
                 check(file.seek(0, os.SEEK_END) == size, f"a seek misses the size {size}")
-        log = Path(pg.directory, "taken.log").read_text()
-        check("outside the mounter's PID namespace" in log, f"the mount does not warn: {tail(log)}")
         must(["umount", mount])
 
 
@@ -692,11 +528,9 @@ def run(context):
     steps = {"model": model, "calm": lambda: Run(pg, mounts, "calm", seconds).run(),
              "shrinking": lambda: shrinking(pg, mounts, seconds), "dirty_mapping": lambda: dirty_mapping(mounts),
              "write_after_stores": lambda: write_after_stores(mounts),
-             "truncated_log": lambda: truncated_log(pg, mounts),
-             "covered_mount_point": lambda: covered_mount_point(pg, mounts),
+             "truncated_log": lambda: truncated_log(mounts),
              "extended_twice": lambda: extended_twice(mounts), "appending": lambda: appending(pg, mounts, seconds),
-             "stalled_writer": lambda: stalled_writer(pg, mounts), "seeks": lambda: seeks(mounts),
-             "blocked_writer": lambda: blocked_writer(pg, mounts),
+             "seeks": lambda: seeks(mounts),
              "other_pid_namespace": lambda: other_pid_namespace(pg, mounts),
              "followed_log": lambda: followed_log(pg.mount, seconds),
              "protocols": lambda: protocols(pg, mounts, seconds), "linux_nfs": lambda: linux_nfs(pg, mounts, seconds),

@@ -632,7 +632,6 @@ ON_ANY_KERNEL = (with_failover, over_io_uring, without_resend, failed_restarts, 
 
 
 def run_step(step, pg, setup):
-    os.environ.setdefault("CONSISTENCY_SEED", str(setup.seed))
     if step in NEED_RESEND and not CAN_RESEND:
         raise Skip("needs Linux 6.9, which can resend requests")
     return step(pg, setup)
