@@ -10,7 +10,7 @@ import itertools
 
 CELL = 500  # not a divisor of the page size
 ZEROS = "0"
-CACHED_VIEWS = ("early", "load", "asynchronous", "copy_file_range")  # ways to read that use the kernel's pages or size
+CACHED_VIEWS = ("early", "load", "asynchronous", "copy_file_range", "sendfile", "splice")  # values of Op.how
 
 
 def content_of(value, cells=1):
@@ -31,12 +31,14 @@ def cells_of(data):
     return out
 
 
-def consists_of(seen, values):
-    """Whether each byte of the cell belongs to one of the values."""
-    if seen[0] != "#":
+def consists_of(seen, values, has_store=False):
+    """Whether each byte of the cell belongs to one of the values. A store to a mapping changes single bytes, so its mix
+    with a concurrent write can look like a third value."""
+    if seen[0] != "#" and (seen in values or seen == ZEROS or not has_store):
         return seen in values
+    cell = bytes.fromhex(seen[1:]) if seen[0] == "#" else content_of(seen)
     choices = [bytes(CELL) if value == ZEROS else content_of(value) for value in values]
-    return all(any(one[n] == byte for one in choices) for n, byte in enumerate(bytes.fromhex(seen[1:])))
+    return all(any(one[n] == byte for one in choices) for n, byte in enumerate(cell))
 
 
 @dataclasses.dataclass
@@ -117,7 +119,7 @@ class FileHistory:
         values = {ZEROS if op.kind == "truncate" else op.value for op in visible}
         if self.is_log:  # it has no holes
             values.discard(ZEROS)
-        if consists_of(seen, values):
+        if consists_of(seen, values, any(op.how == "msync" for op in visible)):
             return
         shown = [op for op in self.by_cell[cell] if op.value == seen]
         old = {op.value for cut in self.remote_cuts(read) for op in self.by_cell[cell] if op.begin < cut.end}

@@ -19,6 +19,7 @@ import threading
 import time
 from pathlib import Path
 
+import linux_aio
 from consistency_model import CELL, ZEROS, Op, cells_of, content_of, violations
 from consistency_worker import KINDS, ROUND_SECONDS, WHOLE
 from lib import (HERE, IS_ROOT, ROOT, SEED, Playground, Skip, call, check, claudefs, clean_environment, enter_own_network,
@@ -303,6 +304,7 @@ while True:
 
 
 def read_after_truncations(remote, local, modes):
+    aio = linux_aio.Context()
     with open(local, "w+b", buffering=0) as file:
         appenders = [prepared(APPENDER, local, mode) for mode in modes]
         try:
@@ -310,10 +312,9 @@ def read_after_truncations(remote, local, modes):
                 os.truncate(remote, 64 << 20)
                 os.fstat(file.fileno())
                 os.truncate(remote, 0)
-                if n % 3 == 2:  # `sendfile` sends no request, so it relies on the lock
+                if n % 3 == 2:  # an asynchronous read does not ask for the size, so it relies on the lock
                     fcntl.lockf(file, fcntl.LOCK_SH)
-                    with open(os.devnull, "wb") as null:
-                        count = os.sendfile(null.fileno(), file.fileno(), 32 << 20, 100)
+                    count = len(aio.read(file.fileno(), 100, 32 << 20))
                     fcntl.lockf(file, fcntl.LOCK_UN)
                 else:
                     count = len(os.pread(file.fileno(), 100, 32 << 20))

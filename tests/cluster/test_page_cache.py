@@ -74,7 +74,8 @@ class Mounts:
         return [Path(top, name) for top in self.tops]
 
     def count(self, metric, mount=0):
-        return mount_metrics(f"{self.pg.directory}/{self.names[mount]}.log")[f"claudefs_{metric}_total"]
+        page = mount_metrics(f"{self.pg.directory}/{self.names[mount]}.log")
+        return sum(value for name, value in page.items() if name.startswith(f"claudefs_{metric}_total"))
 
 
 def interleaved_records(mounts):
@@ -260,7 +261,7 @@ def written_by_level(mounts):
                 os.pread(fd, chunk // levels, n * chunk + level * chunk // levels)
                 os.pwrite(fd, b"x" * (chunk // levels), n * chunk + level * chunk // levels)
     read = mounts.count("client_read_bytes") - before
-    check(read <= 2 * chunk * chunks, f"{read} bytes were read of a file of {chunk * chunks}")
+    check(0 < read <= 2 * chunk * chunks, f"{read} bytes were read of a file of {chunk * chunks}")
 
 
 def run(context):

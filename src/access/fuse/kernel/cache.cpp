@@ -126,20 +126,25 @@ bool KernelCache::lags(const client::Inode& current) const {
 }
 
 Task<std::optional<client::Inode>> KernelCache::before_reply(client::Inode inode, AttributesFor purpose) {
-  if (!lags(inode)) co_return std::nullopt;
+  if (!lags(inode)) {
+    if (KernelInode* const known = find(inode.id)) known->size.on_unvoided_reply(inode.size);
+    co_return std::nullopt;
+  }
   const Pinned known(*this, inode.id);
   // Only a reply can lower the size or change permissions, and a notification would void it. With another
-  // size, Linux invalidates the pages itself.
+  // size, Linux invalidates the pages itself. A read must not rely on that.
   const bool has_new_permissions =
       known->permissions.differ_from(Ownership::of(inode)) && !CFS_MUTANT(client_voids_new_permissions);
-  const bool must_apply = (has_new_permissions || known->size.exceeds(inode.size)) &&
-                          purpose != AttributesFor::read && purpose != AttributesFor::change;
-  if (purpose == AttributesFor::lookup) {
-    // A blocked write may have locked a page. The GETATTR that must follow waits for it instead.
-    if (!must_apply) void_replies(inode.id);
-    co_return inode;
-  }
-  if (purpose == AttributesFor::seek && !known->size.lacks(inode.size)) co_return inode;
+  bool must_apply =
+      purpose != AttributesFor::change && (has_new_permissions || known->size.exceeds(inode.size));
+  if (purpose == AttributesFor::read)
+    must_apply = known->size.exceeds(inode.size) && !known->pages.need_invalidation();
+  if (purpose == AttributesFor::seek)
+    must_apply = known->size.exceeds(inode.size) || !known->size.lacks(inode.size);
+  if (must_apply) known->size.on_unvoided_reply(inode.size);
+  // A blocked write may have locked a page. The GETATTR that must follow a lookup waits for it instead.
+  if (purpose == AttributesFor::lookup && !must_apply) void_replies(inode.id);
+  if (purpose == AttributesFor::lookup || (purpose == AttributesFor::seek && must_apply)) co_return inode;
   Updating updating(*this, inode.id);
   co_await updating.lock();
   if (!must_apply) co_await update_locked(inode.id);

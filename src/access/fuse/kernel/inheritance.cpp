@@ -69,6 +69,7 @@ void KernelCache::take_over(const KernelState& state) {
     const std::optional<client::OpenFileState> file = client_.open_file(inode);
     if (!file) continue;
     known.permissions.doubt();
+    known.size.on_unvoided_reply(meta::kFileSizeMax);  // it may be any
     (void)known.pages.mark_stale(std::nullopt);
     if (file->writers != 0) {
       const KernelState::WrittenFile* const saved = written[inode];

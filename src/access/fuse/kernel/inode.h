@@ -36,18 +36,20 @@ class KernelSize {
   u64 floor() const { return floor_; }
   u64 certain_end() const { return std::max(minimum_, floor_); }
   bool lacks(u64 size) const { return !is_current() && size > minimum_ && size >= floor_; }
-  bool exceeds(u64 size) const { return size < certain_end(); }
+  bool exceeds(u64 size) const { return size < maximum_; }
   // The last notification has raised it that far, and only a late reply can have undone that.
   bool was_raised_to(u64 size) const { return may_revert_ && size == target_; }
 
   void doubt() { state_ = State::unknown; }
   void on_reply(u64 size, SizeReply reply, bool is_leased) {
     if (reply == SizeReply::first) minimum_ = size;
+    maximum_ = reply == SizeReply::if_newest ? std::max(maximum_, size) : size;
     lower_to(size);
     if (reply == SizeReply::locked) set_floor(size);
     may_revert_ |= reply == SizeReply::unconditional || reply == SizeReply::locked;
     if (is_leased && size == minimum_) state_ = State::current;
   }
+  void on_unvoided_reply(u64 size) { maximum_ = size; }
   void lower_to(u64 size) {
     minimum_ = std::min(minimum_, size);
     floor_ = std::min(floor_, size);
@@ -57,6 +59,7 @@ class KernelSize {
   // Linux raises its size only when the writer runs again, so the minimum must stay.
   void on_write(u64 end) {
     may_revert_ = false;
+    maximum_ = std::max(maximum_, end);
     if (!has_failed_write_) floor_ = std::max(floor_, end);
   }
   // Linux does not count the other parts of that write.
@@ -78,12 +81,14 @@ class KernelSize {
   }
   u64 target() const { return target_; }  // a truncation during the update lowers it
   void end_update(bool has_raised) {
+    if (has_raised) maximum_ = std::max(maximum_, target_);
     if (has_raised && !may_revert_) minimum_ = std::max(minimum_, target_);
     if (state_ == State::raising) state_ = State::current;
   }
 
  private:
   u64 minimum_ = 0;  // whichever replies Linux applies
+  u64 maximum_ = 0;  // unless it has ignored a reply that no notification has voided
   u64 floor_ = 0;
   u64 target_ = 0;
   State state_ = State::unknown;
