@@ -1,30 +1,53 @@
 #include "store/memory_kv.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace claudefs::store {
 namespace {
+
+using MemoryPages = MemoryKv::Pages;
+
+constexpr std::size_t kMemoryPageRows = 128;
+
+// The last page that begins at or before the key, or else the first. There must be one.
+std::size_t memory_page_of(const MemoryPages& pages, const SearchedKey& key) {
+  const auto after = std::partition_point(pages.begin() + 1, pages.end(),
+                                          [&key](const auto& page) { return !(key < page->begin()->first); });
+  return static_cast<std::size_t>(after - pages.begin()) - 1;
+}
+
 class MapIterator final : public KvIterator {
  public:
-  explicit MapIterator(std::shared_ptr<const MemoryKv::Map> map)
-      : map_(std::move(map)), at_(map_->end()), end_(at_) {}
+  explicit MapIterator(std::shared_ptr<const MemoryPages> pages)
+      : pages_(std::move(pages)), page_(pages_->size()) {}
   void seek(std::string_view key, std::string_view end) override {
-    end_ = at_ = map_->lower_bound(SearchedKey(key));
-    if (end.empty())
-      end_ = map_->end();
-    else if (at_ != map_->end() && at_->first.text < end)
-      end_ = map_->lower_bound(SearchedKey(end));
+    if (pages_->empty()) return;
+    end_ = end;
+    page_ = memory_page_of(*pages_, SearchedKey(key));
+    at_ = (*pages_)[page_]->lower_bound(SearchedKey(key));
+    settle();
   }
-  bool valid() const override { return at_ != end_; }
-  void next() override { ++at_; }
+  bool valid() const override { return page_ != pages_->size(); }
+  void next() override {
+    ++at_;
+    settle();
+  }
   std::string_view key() const override { return at_->first.text; }
   std::string_view value() const override { return at_->second; }
 
  private:
-  std::shared_ptr<const MemoryKv::Map> map_;
-  MemoryKv::Map::const_iterator at_;
-  MemoryKv::Map::const_iterator end_;
+  void settle() {
+    if (at_ == (*pages_)[page_]->end() && ++page_ != pages_->size()) at_ = (*pages_)[page_]->begin();
+    if (valid() && !end_.empty() && key() >= end_) page_ = pages_->size();
+  }
+
+  std::shared_ptr<const MemoryPages> pages_;
+  std::size_t page_;
+  MemoryKv::Page::const_iterator at_;
+  std::string end_;
 };
+
 class MemoryView final : public Kv {
  public:
   explicit MemoryView(MemoryKv& whole) : whole_(whole) {}
@@ -51,35 +74,61 @@ std::unique_ptr<Kv> MemoryKv::snapshot() {
 }
 
 Result<std::optional<std::string>> MemoryKv::get(std::string_view key) const {
-  const auto at = now_->find(SearchedKey(key));
-  if (at == now_->end()) return std::nullopt;
+  if (now_->empty()) return std::nullopt;
+  const SearchedKey searched(key);
+  const Page& page = *(*now_)[memory_page_of(*now_, searched)];
+  const auto at = page.find(searched);
+  if (at == page.end()) return std::nullopt;
   return at->second;
 }
 
-// Iterators share the map, so a write copies it first while there is one.
-MemoryKv::Map& MemoryKv::own() {
-  if (now_.use_count() > 1) now_ = std::make_shared<Map>(*now_);
-  return *now_;
+MemoryKv::Page& MemoryKv::own(std::size_t page) {
+  if (now_.use_count() > 1) now_ = std::make_shared<Pages>(*now_);
+  if (page == now_->size()) now_->push_back(std::make_shared<Page>());
+  std::shared_ptr<Page>& rows = (*now_)[page];
+  if (rows.use_count() > 1) rows = std::make_shared<Page>(*rows);
+  return *rows;
+}
+
+std::optional<std::string> MemoryKv::put(std::string_view key, std::string value) {
+  const SearchedKey searched(key);
+  const std::size_t number = now_->empty() ? 0 : memory_page_of(*now_, searched);
+  Page& page = own(number);
+  const auto at = page.lower_bound(searched);
+  if (at != page.end() && at->first.text == key) return std::exchange(at->second, std::move(value));
+  page.emplace_hint(at, std::string(key), std::move(value));
+  if (page.size() > kMemoryPageRows) {
+    auto upper = std::make_shared<Page>();
+    while (upper->size() < page.size()) upper->insert(upper->begin(), page.extract(std::prev(page.end())));
+    now_->insert(now_->begin() + static_cast<std::ptrdiff_t>(number) + 1, std::move(upper));
+  }
+  return std::nullopt;
+}
+
+std::optional<std::string> MemoryKv::remove(std::string_view key) {
+  if (now_->empty()) return std::nullopt;
+  const SearchedKey searched(key);
+  const std::size_t number = memory_page_of(*now_, searched);
+  Page& page = own(number);
+  const auto at = page.find(searched);
+  if (at == page.end()) return std::nullopt;
+  std::string value = std::move(page.extract(at).mapped());
+  if (page.empty()) now_->erase(now_->begin() + static_cast<std::ptrdiff_t>(number));
+  return value;
 }
 
 Result<void> MemoryKv::write(const KvBatch& batch) {
   if (batch.empty()) return {};
-  Map& map = own();
   Undo& undo = undo_.emplace_back();
   for (const KvBatch::Op& op : batch.ops()) {
-    auto at = map.lower_bound(SearchedKey(op.key));
-    const auto is_affected = [&] {
-      if (at == map.end()) return false;
-      return op.kind == KvBatch::Op::Kind::remove_range ? at->first.text < op.value
-                                                        : at->first.text == op.key;
-    };
-    if (op.kind != KvBatch::Op::Kind::put) {
-      for (; is_affected(); at = map.erase(at)) undo.emplace_back(at->first.text, std::move(at->second));
-    } else if (is_affected()) {
-      undo.emplace_back(op.key, std::exchange(at->second, op.value));
-    } else {
-      undo.emplace_back(op.key, std::nullopt);
-      map.emplace_hint(at, op.key, op.value);
+    if (op.kind == KvBatch::Op::Kind::put) {
+      undo.emplace_back(op.key, put(op.key, op.value));
+    } else if (op.kind == KvBatch::Op::Kind::remove) {
+      undo.emplace_back(op.key, remove(op.key));
+    } else if (op.key < op.value) {
+      MapIterator rows(now_);
+      for (rows.seek(op.key, op.value); rows.valid(); rows.next())
+        undo.emplace_back(rows.key(), remove(rows.key()));
     }
   }
   return {};
@@ -93,13 +142,12 @@ runtime::Task<Result<void>> MemoryKv::flush() {
 }
 
 void MemoryKv::crash(runtime::Random& random) {
-  Map& map = own();
   for (const std::size_t kept = random.between(0, undo_.size()); undo_.size() > kept; undo_.pop_back())
     for (auto row = undo_.back().rbegin(); row != undo_.back().rend(); ++row) {
       if (row->second)
-        map.insert_or_assign(KeptKey(row->first), *row->second);
+        put(row->first, std::move(*row->second));
       else
-        map.erase(KeptKey(row->first));
+        remove(row->first);
     }
   undo_.clear();
 }

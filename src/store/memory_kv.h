@@ -9,11 +9,13 @@ namespace claudefs::store {
 
 class MemoryKv final : public Kv {
  public:
-  using Map = KeyMap<std::string>;
+  // The rows in order, in pages that are never empty. Iterators and snapshots share them, and a write copies
+  // only the list and the pages that it changes.
+  using Page = KeyMap<std::string>;
+  using Pages = std::vector<std::shared_ptr<Page>>;
 
   Result<std::optional<std::string>> get(std::string_view key) const override;
   Result<void> write(const KvBatch& batch) override;
-  // The iterator shares the map. The next write then copies the map first.
   std::unique_ptr<KvIterator> iterate() const override;
   runtime::Task<Result<void>> flush() override;
   u64 disk_bytes() const override { return 0; }
@@ -31,9 +33,12 @@ class MemoryKv final : public Kv {
   // The previous values of the rows that a batch changed, in order.
   using Undo = std::vector<std::pair<std::string, std::optional<std::string>>>;
 
-  Map& own();
+  // These return the previous value.
+  std::optional<std::string> put(std::string_view key, std::string value);
+  std::optional<std::string> remove(std::string_view key);
+  Page& own(std::size_t page);
 
-  std::shared_ptr<Map> now_ = std::make_shared<Map>();
+  std::shared_ptr<Pages> now_ = std::make_shared<Pages>();
   std::vector<Undo> undo_;
 };
 

@@ -103,6 +103,28 @@ TEST(MemoryKv, IsAnOrderedMap) {
     follow_a_model(kv, seed);
   }
 }
+// Each shard of a node keeps an iterator during a backup.
+TEST(MemoryKv, IteratorsShareTheRowsThatHaveNotChanged) {
+  const auto key = [](int row) { return fmt::format("{:05}", row); };
+  MemoryKv kv;
+  Model model;
+  KvBatch batch;
+  for (int row = 0; row < 3001; ++row) batch.put(key(row * 7 % 3001), model[key(row * 7 % 3001)] = key(row));
+  ASSERT_TRUE(kv.write(batch).has_value());
+  const std::unique_ptr<KvIterator> before = kv.iterate();
+  batch.clear();
+  batch.remove_range(key(0), key(1000));
+  ASSERT_TRUE(kv.write(batch).has_value());
+  EXPECT_EQ(contents(kv), Model(model.find(key(1000)), model.end()));
+  Model seen;
+  for (before->seek(""); before->valid(); before->next()) seen.emplace(before->key(), before->value());
+  EXPECT_EQ(seen, model);
+  const std::unique_ptr<KvIterator> after = kv.iterate();
+  before->seek(key(2000));
+  after->seek(key(2000));
+  EXPECT_TRUE(before->value().data() == after->value().data());
+}
+
 TEST(RocksKv, IsAnOrderedMap) {
   TemporaryDirectory directory;
   auto reactor = make_reactor();
