@@ -7,7 +7,14 @@ namespace claudefs::data {
 
 // Why a backup may lack content. On the wire: never renumber.
 struct BackupGap {
-  enum class Cause : u8 { not_uploaded = 0, not_scanned = 1, moved = 2, object_lost = 3, no_answer = 4 };
+  enum class Cause : u8 {
+    not_uploaded = 0,
+    not_scanned = 1,
+    moved = 2,
+    object_lost = 3,
+    no_answer = 4,
+    turned_off = 5,
+  };
   Cause cause = Cause::not_uploaded;
   VolumeId volume{};  // 0: any
   auto operator<=>(const BackupGap&) const = default;

@@ -28,7 +28,8 @@ struct ConsolidateRegions {
   };
   std::vector<Item> items;
   Hlc valid_until{};  // as in CommitWrite
-  static auto fields(auto& self) { return field_list(self.items, self.valid_until); }
+  Hlc optional_at{};  // as in RepackRegions
+  static auto fields(auto& self) { return field_list(self.items, self.valid_until, self.optional_at); }
 };
 codec::ChunkHash digest_of_extents(const std::vector<Extent>& extents);
 

@@ -411,7 +411,9 @@ struct ChunkDeltas {
   };
   std::vector<Delta> deltas;
   VolumeId volume{};  // the volume whose content refers to the chunks; 0: not known
-  static auto fields(auto& self) { return field_list(self.deltas, self.volume); }
+  // From level 5, a new reference requires its chunk in the object store, unless the sender says otherwise.
+  bool is_optional = false;
+  static auto fields(auto& self) { return field_list(self.deltas, self.volume, self.is_optional); }
 };
 // This is a command, so that it also moves the shard's clock on to the leader's. After its answer, no later
 // command of this shard has a stamp at or below `clock`, and all messages that this shard sent with stamps at

@@ -54,7 +54,9 @@ struct RepackRegions {
   };
   std::vector<Item> items;
   Hlc valid_until{};  // as in CommitWrite
-  static auto fields(auto& self) { return field_list(self.items, self.valid_until); }
+  // From level 5: backups could do without the old chunks at this time. 0: the new ones are required.
+  Hlc optional_at{};
+  static auto fields(auto& self) { return field_list(self.items, self.valid_until, self.optional_at); }
 };
 
 // Where a leader's walk through the queue goes on. It starts again at the end.

@@ -50,6 +50,10 @@ runtime::Task<void> run_content_scan(ShardService* service, ShardId shard);  // 
 void note_tier_change(ApplyContext& context, VolumeId volume, TierUse to);
 // When the volume last had tier=cache. Segments that it was granted until then stay required.
 Hlc last_cached_at(const ReadContext& state, VolumeId volume);
+// When it last changed to tier=off, which stops the uploads that a backup may be waiting for.
+Hlc turned_off_at(const ReadContext& state, VolumeId volume);
+// False only if no backup has its moment between `since` and this command.
+bool may_have_backup_since(const ApplyContext& context, Hlc since);
 
 // The chunks of files and snapshots in volumes with tier=cache.
 struct ListRequiredChunks {  // query

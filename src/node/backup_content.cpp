@@ -6,9 +6,12 @@
 
 #include <fmt/ranges.h>
 
+#include "base/mutant.h"
+#include "meta/hlc.h"
 #include "meta/level.h"
 #include "meta/required_content.h"
 #include "meta/volumes.h"
+#include "meta/warming.h"
 
 namespace claudefs::node {
 
@@ -35,6 +38,24 @@ Task<Result<void>> wait_for_requirements(meta::ShardService* service, std::vecto
   co_return Result<void>();
 }
 
+std::set<data::BackupGap> turned_off_since(const meta::ReadContext& state,
+                                           const std::vector<meta::Volume>& volumes, meta::Hlc at) {
+  std::set<data::BackupGap> gaps;
+  for (const meta::Volume& volume : volumes)
+    if (meta::turned_off_at(state, volume.id) > at && volume.created <= meta::time_of(at))
+      gaps.insert({GapCause::turned_off, volume.id});
+  return gaps;
+}
+
+// Shards do not wait for the data of a volume with tier=off, whatever it had at the backup's moment. Shard 0
+// knows that policy first, so it is asked after all have answered.
+Task<Result<std::set<data::BackupGap>>> find_stopped_uploads(meta::ShardService* service, meta::Hlc at) {
+  if (CFS_MUTANT(backup_complete_although_turned_off)) co_return std::set<data::BackupGap>();
+  const meta::ListVolumesReply listed = co_await service->call_op(ShardId{0}, meta::ListVolumes());
+  co_await service->barrier(ShardId{0});
+  co_return co_await meta::read_warmed(*service, ShardId{0}, turned_off_since, listed.whole(), at);
+}
+
 std::string name_gap_volumes(const std::vector<VolumeId>& ids, const std::vector<meta::Volume>& volumes) {
   std::vector<std::string> names;
   for (const VolumeId id : ids) {
@@ -58,6 +79,9 @@ std::string describe_gap(GapCause cause, const std::string& volumes) {
       return "shared data that moved at that moment (the next backup will have it)";
     case GapCause::object_lost:
       return "data whose objects are lost (`claudefs fsck --store` names the files)";
+    case GapCause::turned_off:
+      return "data of " + volumes +
+             ", where `tier=off` has stopped the upload (the next backup is not affected)";
     case GapCause::no_answer:
       break;
   }
@@ -109,6 +133,7 @@ Task<Result<std::string>> wait_for_content(meta::ShardService* service, Metadata
     left = std::move(still);
   }
   gaps.merge(open_gaps);
+  gaps.merge(co_await find_stopped_uploads(service, copy->about.at));
   copy->about.complete = gaps.empty() ? stamp : meta::Hlc{~u64{0}};
   co_return co_await describe_gaps(service, std::move(gaps));
 }

@@ -6,6 +6,7 @@
 
 #include <fmt/format.h>
 
+#include "base/mutant.h"
 #include "meta/metadata_space.h"
 #include "node/node.h"
 #include "runtime/rounds.h"
@@ -35,6 +36,7 @@ class MetadataSpace {
 
   void observe(MetadataDevice seen, u64 room_to_flush, runtime::Instant now) {
     device_ = std::move(seen.device);
+    growing_ = count(&meta::LimitGrowth::Reply::is_growing);
     // Less than strips leave, so that names can still change in a cluster that is full of file data.
     reserve_ = seen.wanted - std::max(room_to_flush / 2, seen.wanted / 8);
     const u64 free = device_.free.value_or(~u64{0});
@@ -51,11 +53,13 @@ class MetadataSpace {
   bool is_short() const { return is_short_; }
   bool is_full() const { return is_full_; }
 
-  // The room is shared by the shards that grow.
-  meta::LimitGrowth limit(std::size_t shards) const {
+  // The room is shared by the shards that grow. Many others may begin at once, so these get less at first.
+  meta::LimitGrowth limit(ShardId shard, std::size_t shards) const {
     if (!is_short_) return {self_, meta::kAnyGrowthRate};
-    const u64 growing =
-        std::max({count(&meta::LimitGrowth::Reply::is_growing), shards / kShardsPerBurst, u64{1}});
+    const auto reply = replies.find(shard);
+    const bool grows =
+        reply != replies.end() && reply->second.is_growing && !CFS_MUTANT(node_idle_shards_take_room);
+    const u64 growing = std::max({growing_, grows ? 0 : shards / kShardsPerBurst, u64{1}});
     return {self_, is_full_ ? 0 : std::max(room_, kPacedRoomMin) / kRoomLastsSeconds / growing, by_others()};
   }
 
@@ -90,6 +94,7 @@ class MetadataSpace {
   Device device_;
   u64 reserve_ = 0;
   u64 room_ = 0;
+  u64 growing_ = 0;  // shards
   std::optional<runtime::Instant> full_from_;
   bool is_short_ = false;
   bool is_full_ = false;
@@ -126,9 +131,9 @@ runtime::Task<void> watch_metadata_space(Node& node, store::Kv& kv, std::functio
     const std::vector<ShardId> shards = node.raft().groups();
     std::erase_if(space->replies,
                   [&](const auto& each) { return std::ranges::count(shards, each.first) == 0; });
-    const meta::LimitGrowth limit = space->limit(shards.size());
     for (const ShardId shard : shards)
-      if (space->awaited.insert(shard).second) calls.spawn(limit_growth(&node, shard, limit, space.get()));
+      if (space->awaited.insert(shard).second)
+        calls.spawn(limit_growth(&node, shard, space->limit(shard, shards.size()), space.get()));
   }
 }
 

@@ -18,6 +18,7 @@ namespace {
 constexpr u64 kSharedFileBytes = 48_KiB;  // too large to be inline
 constexpr u64 kSharedContents = 48;
 constexpr std::size_t kBackupJobVolumesMax = 6;
+constexpr std::size_t kHalvingsMax = 3;
 constexpr i64 kClockErrorMs = 1000;
 constexpr std::chrono::minutes kCompleteBackupWithin{15};
 
@@ -51,10 +52,17 @@ Task<Result<void>> write_whole_file(client::FileSystem* files, std::string name,
   co_return written;
 }
 
-Task<Result<void>> expect_whole_file(client::FileSystem* files, std::string path, std::string content) {
+Task<Result<void>> truncate_shared_file(client::FileSystem* files, std::string path, u64 size) {
+  const client::Inode inode = co_await files->resolve(std::move(path));
+  co_await files->set_attributes(inode.id, {.size = size});
+  co_return Result<void>();
+}
+
+// A file that is being truncated may have more.
+Task<Result<void>> expect_file_to_begin(client::FileSystem* files, std::string path, std::string content) {
   const client::Inode inode = co_await files->resolve(std::move(path));
   const client::Opened file = co_await files->open(inode.id, client::OpenFlags());
-  const Result<client::ReadResult> read = co_await files->read(file.handle, 0, 2 * content.size()).result();
+  const Result<client::ReadResult> read = co_await files->read(file.handle, 0, content.size()).result();
   co_await files->release(file.handle);
   if (!read) co_return fail(read.error());
   if (Buffer::join(read->pieces).text() != content) co_return fail(Errc::corrupt, "it has other content");
@@ -115,8 +123,8 @@ void BackupJob::note_failure(const std::string& what, const Error& error) {
   violations_.push_back(fmt::format("{} fails: {}", what, error.to_string()));
 }
 
-void BackupJob::create_volume(const std::string& name, meta::TierPolicy policy) {
-  const auto made = run(files_of(meta::kDefaultVolumeName).files().create_volume(name));
+void BackupJob::create_volume(const std::string& name, meta::TierPolicy policy, meta::Dedupe dedupe) {
+  const auto made = run(files_of(meta::kDefaultVolumeName).files().create_volume(name, {.dedupe = dedupe}));
   if (!made) return note_failure("creating a volume", made.error());
   volumes_.push_back(name);
   set_tier(name, policy);
@@ -128,6 +136,12 @@ void BackupJob::set_tier(const std::string& volume, meta::TierPolicy policy) {
   if (!set) note_failure("changing a policy", set.error());
 }
 
+// A volume that shares content cannot change to or from tier=off.
+void BackupJob::set_tier_if_permitted(const std::string& volume, meta::TierPolicy policy) {
+  const auto set = run(router().call(ShardId{0}, meta::SetTierPolicy{volume, policy}));
+  if (!set && set.error().code != Errc::not_permitted) note_failure("changing a policy", set.error());
+}
+
 void BackupJob::write(const std::string& volume, u64 content, u64 variant) {
   const std::string name = fmt::format("f{}", files_.size());
   const Result<void> written =
@@ -136,14 +150,32 @@ void BackupJob::write(const std::string& volume, u64 content, u64 variant) {
   files_.push_back({volume, name, content, variant, now(kClockErrorMs)});
 }
 
-void BackupJob::remove(const std::string& volume, u64 but_every) {
-  client::FileSystem& files = files_of(volume).files();
+std::vector<BackupJob::File*> BackupJob::live_files(const std::string& volume, u64 but_every) {
+  std::vector<File*> found;
   for (File& file : files_) {
     if (file.volume != volume || file.removed <= now(0) || file.path.contains('/')) continue;
-    if (but_every != 0 && file.content % but_every == 0) continue;
-    file.removed = now(-kClockErrorMs);
-    const Result<void> removed = run(files.unlink(files.volume().root, file.path, {}));
+    if (but_every == 0 || file.content % but_every != 0) found.push_back(&file);
+  }
+  return found;
+}
+
+void BackupJob::remove(const std::string& volume, u64 but_every) {
+  client::FileSystem& files = files_of(volume).files();
+  for (File* file : live_files(volume, but_every)) {
+    file->removed = now(-kClockErrorMs);
+    const Result<void> removed = run(files.unlink(files.volume().root, file->path, {}));
     if (!removed) return note_failure("removing", removed.error());
+  }
+}
+
+void BackupJob::truncate(const std::string& volume, u64 but_every) {
+  client::FileSystem& files = files_of(volume).files();
+  for (File* file : live_files(volume, but_every)) {
+    if (file->halved.size() == kHalvingsMax) continue;
+    file->halved.push_back(now(-kClockErrorMs));
+    const Result<void> cut =
+        run(truncate_shared_file(&files, file->path, kSharedFileBytes >> file->halved.size()));
+    if (!cut) return note_failure("truncating", cut.error());
   }
 }
 
@@ -153,12 +185,13 @@ void BackupJob::clone(const std::string& source, const std::string& name) {
   const Result<meta::Volume> made = run(admin.clone(name, name));
   if (!made) return note_failure("cloning", made.error());
   volumes_.push_back(name);
-  for (std::size_t i = 0, end = files_.size(); i < end; ++i) {
-    const File file = files_[i];
-    if (file.volume != source || file.removed <= now(0) || file.path.contains('/')) continue;
-    const std::string saved = fmt::format(".snapshots/{}/{}", name, file.path);
-    files_.push_back({source, saved, file.content, file.variant, now(kClockErrorMs)});
-    files_.push_back({name, file.path, file.content, file.variant, now(kClockErrorMs)});
+  for (const File* original : live_files(source, 0)) {
+    File file{name, original->path, original->content, original->variant, now(kClockErrorMs)};
+    file.halved = original->halved;
+    files_.push_back(file);
+    file.volume = source;
+    file.path = fmt::format(".snapshots/{}/{}", name, file.path);
+    files_.push_back(std::move(file));
   }
 }
 
@@ -174,6 +207,10 @@ void BackupJob::upgrade() {
   }
   const auto is_done = [&] { return cluster_.all_serve() && has_level(cluster_, store::kNewestFormat); };
   CFS_CHECK(cluster_.world().run_until(is_done, std::chrono::minutes(5)));
+  forget_backups();
+}
+
+void BackupJob::forget_backups() {
   judged_from_ = judged_until_ = now(kClockErrorMs);
   violations_.clear();
 }
@@ -193,15 +230,18 @@ void BackupJob::act_at_random() {
   const u64 after = random_.coin() ? random_.between(30, 200) : meta::kTierAfterUsual;
   const meta::TierPolicy tiered{meta::TierUse::tiered, after};
   const bool may_add = volumes_.size() < kBackupJobVolumesMax;
-  const u64 choice = volumes_.size() == 1 ? 0 : random_.between(0, 13);
-  if (choice == 0 && may_add) create_volume(new_name, tiered);
+  const u64 choice = volumes_.size() == 1 ? 0 : random_.between(0, 16);
+  if (choice == 0 && may_add)
+    create_volume(new_name, tiered, random_.coin() ? meta::Dedupe::cluster : meta::Dedupe::volume);
   if (choice == 1 && may_add) clone(volume, new_name);
-  if (choice == 2 || choice == 3) set_tier(volume, tiered);
-  if (choice == 4) set_tier(volume, {});
+  if (choice == 2 || choice == 3) set_tier_if_permitted(volume, tiered);
+  if (choice == 4) set_tier_if_permitted(volume, {});
   if (choice == 5) reencrypt();
   if (choice == 6 || choice == 7) remove(volume, random_.between(0, 1) * 3);
   if (choice == 8) strike();
-  for (u64 left = choice >= 9 ? random_.between(1, 10) : 0; left != 0; --left) {
+  if (choice == 9 || choice == 10) truncate(volume, random_.between(0, 1) * 3);
+  if (choice == 11) set_tier_if_permitted(volume, {meta::TierUse::off});
+  for (u64 left = choice >= 12 ? random_.between(1, 10) : 0; left != 0; --left) {
     const u64 content = random_.between(0, kSharedContents);
     write(volume, content, random_.between(0, 1));
   }
@@ -234,11 +274,13 @@ Task<Result<void>> BackupJob::compare(Cluster* restored, ExtraMachine* reader, m
     const auto policies = co_await reader->mount->router().call(ShardId{0}, meta::ReadTierPolicies());
     const auto policy =
         std::ranges::find(policies.rows, files.volume().id, &meta::ReadTierPoliciesReply::Row::volume);
-    const bool promises_all = policy == policies.rows.end() || policy->policy.use == meta::TierUse::cache;
+    const meta::TierUse use = policy == policies.rows.end() ? meta::TierUse::cache : policy->policy.use;
+    const bool promises_all = use == meta::TierUse::cache;
     for (File& file : files_) {
-      if (!exists(file)) continue;
-      const Result<void> read =
-          co_await expect_whole_file(&files, file.path, shared_content(file.content, file.variant)).result();
+      if (!exists(file) || use == meta::TierUse::off) continue;
+      std::string content = shared_content(file.content, file.variant);
+      content.resize(kSharedFileBytes >> (std::ranges::upper_bound(file.halved, at) - file.halved.begin()));
+      const Result<void> read = co_await expect_file_to_begin(&files, file.path, std::move(content)).result();
       if (read) file.in_backup = std::min(file.in_backup, at);
       if (!read && (promises_all || file.in_backup < at))
         co_return fail(Errc::corrupt,

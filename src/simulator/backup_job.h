@@ -2,7 +2,7 @@
 //
 // The oracle restores every backup that is listed as complete from a copy of the bucket. It must hold
 // - every file and snapshot of a volume that has tier=cache in it, and
-// - every file that an earlier complete backup held.
+// - what is left of every file that an earlier complete backup held, unless its volume has tier=off in it.
 #pragma once
 
 #include <deque>
@@ -24,15 +24,20 @@ class BackupJob {
   BackupJob(u64 seed, u32 servers, u32 level = store::kNewestFormat);
   ~BackupJob();
 
-  void create_volume(const std::string& name, meta::TierPolicy policy);
+  // Only a volume with Dedupe::volume can have tier=off.
+  void create_volume(const std::string& name, meta::TierPolicy policy,
+                     meta::Dedupe dedupe = meta::Dedupe::cluster);
   void set_tier(const std::string& volume, meta::TierPolicy policy);
   // Files with the same `content` are duplicates. With another `variant` they differ in a few bytes.
   void write(const std::string& volume, u64 content, u64 variant = 0);
   // Removes the volume's files, except for those whose `content` is a multiple of `but_every`.
   void remove(const std::string& volume, u64 but_every = 0);
+  // Cuts them to half of their size, with the same exceptions. The servers then repack the rest.
+  void truncate(const std::string& volume, u64 but_every = 0);
   void clone(const std::string& source, const std::string& name);  // from a snapshot, which stays
   void reencrypt();
-  void upgrade();  // earlier backups and violations no longer count
+  void upgrade();         // also calls forget_backups()
+  void forget_backups();  // earlier backups and violations no longer count
 
   void pass(runtime::Duration time);  // judges new backups meanwhile
   void act_at_random();
@@ -52,12 +57,15 @@ class BackupJob {
     std::string volume, path;
     u64 content = 0, variant = 0;
     meta::Hlc synced{};
-    meta::Hlc removed{~u64{0}};    // it exists at least until then
-    meta::Hlc in_backup{~u64{0}};  // the first complete backup that held it
+    meta::Hlc removed{~u64{0}};     // it exists at least until then
+    meta::Hlc in_backup{~u64{0}};   // the first complete backup that held it
+    std::vector<meta::Hlc> halved;  // not before these times
   };
 
   client::ClusterMount& files_of(const std::string& volume);
   meta::Hlc now(i64 offset_ms) const;
+  std::vector<File*> live_files(const std::string& volume, u64 but_every);
+  void set_tier_if_permitted(const std::string& volume, meta::TierPolicy policy);
   void strike();
   void note_failure(const std::string& what, const Error& error);
   std::vector<node::KeptCopy> complete_backups();

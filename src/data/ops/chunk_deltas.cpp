@@ -43,12 +43,12 @@ void share(ApplyContext& context, ChunkRecord& record, VolumeId volume, IndexEff
 struct Referrer {
   VolumeId volume{};
   bool tracks_uploads = false;  // the level allows ChunkRecord::upload
-  bool is_backed_up = false;    // the volume has tier=cache
+  bool is_required = false;
 };
 
 void add(ApplyContext& context, const ChunkDeltas::Delta& delta, const Referrer& referrer,
          IndexEffects& effects) {
-  const auto [volume, tracks_uploads, is_backed_up] = referrer;
+  const auto [volume, tracks_uploads, is_required] = referrer;
   std::optional<ChunkRecord> record = context.load<ChunkRecord>(chunk_key(delta.hash));
   if (!record) {
     if (delta.location.segment == SegmentId{}) {
@@ -68,7 +68,7 @@ void add(ApplyContext& context, const ChunkDeltas::Delta& delta, const Referrer&
   }
   if (!tracks_uploads)
     share(context, *record, volume, effects);
-  else if (is_backed_up)
+  else if (is_required)
     require_chunk(context, *record, effects);
   if (!CFS_MUTANT(data_reference_not_counted) || record->references == 0)
     record->references += static_cast<u64>(delta.references);
@@ -98,10 +98,10 @@ void subtract(ApplyContext& context, const ChunkDeltas::Delta& delta, IndexEffec
 
 Result<meta::Nothing> apply_chunk_deltas(ApplyContext& context, const ChunkDeltas& op) {
   IndexEffects effects;
-  const Referrer referrer{meta::owning_volume(op.volume),
-                          meta::level_of(context) >= meta::kRequiredContentLevel,
-                          meta::tier_policy_of(context, op.volume).use == meta::TierUse::cache &&
-                              !CFS_MUTANT(backup_reference_requires_nothing)};
+  Referrer referrer{meta::owning_volume(op.volume), meta::level_of(context) >= meta::kRequiredContentLevel,
+                    !op.is_optional && !CFS_MUTANT(backup_reference_requires_nothing)};
+  if (CFS_MUTANT(backup_reference_follows_later_policy))
+    referrer.is_required = meta::tier_policy_of(context, op.volume).use == meta::TierUse::cache;
   for (const ChunkDeltas::Delta& delta : op.deltas) {
     if (delta.references > 0) add(context, delta, referrer, effects);
     if (delta.references < 0) subtract(context, delta, effects);

@@ -1,4 +1,5 @@
 #include "base/mutant.h"
+#include "data/detail/tier/required.h"
 #include "data/ops/ops.h"
 
 namespace claudefs::data {
@@ -11,6 +12,7 @@ Result<MoveChunksReply> apply_move_chunks(meta::ApplyContext& context, const Mov
   for (const MoveChunks::Move& move : op.moves) {
     std::optional<ChunkRecord> record = context.load<ChunkRecord>(chunk_key(move.hash));
     if (!record || record->location != move.from || move.to.length != move.from.length) continue;
+    if (op.required) require_chunk(context, *record, effects);
     move_chunk(context, move.hash, *record, move.to, effects);
     context.store(chunk_key(move.hash), *record);
     if (CFS_MUTANT(data_move_leaves_count)) effects.live_bytes[move.from.segment] += move.from.length;

@@ -1,6 +1,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "data/detail/index/wanted.h"
+#include "data/detail/tier/required.h"
 #include "data/ops/ops.h"
 
 namespace claudefs::data {
@@ -27,6 +28,7 @@ Result<ReduceChunksReply> apply_reduce_chunks(meta::ApplyContext& context, const
       continue;
     }
     const u32 saved = form.from.length - form.to.length;
+    if (op.required) require_chunk(context, *record, effects);
     move_chunk(context, form.hash, *record, form.to, effects);
     record->base = form.base;
     record->saved += saved;

@@ -31,6 +31,8 @@ bool is_required_by_policy(const meta::ReadContext& state, const SegmentRecord& 
 // Also under tier=off: the volume may leave it again, and a chunk tells its segment only once.
 void store_required(meta::ApplyContext& context, const SegmentRecord& record, RequiredRecord row) {
   if (record.state == SegmentState::away) return;
+  if (CFS_MUTANT(backup_off_forgets_requirement) && tier_use_of(context, record) == meta::TierUse::off)
+    return;
   const bool needs_no_row =
       (meta::level_of(context) >= meta::kRequiredContentLevel && is_required_by_policy(context, record)) ||
       context.get(stored_key(record.id));
@@ -69,9 +71,17 @@ Result<FindUnrequired::Reply> read_unrequired(const meta::ReadContext& state, co
   FindUnrequired::Reply reply;
   for (const SegmentId segment : op.segments) {
     const auto record = state.load<SegmentRecord>(segment_key(segment));
-    if (record && record->state != SegmentState::away && !state.get(stored_key(segment)) &&
-        !is_required(state, *record))
-      reply.segments.push_back(segment);
+    if (record && !belongs_in_store(state, *record)) reply.segments.push_back(segment);
+  }
+  return reply;
+}
+
+Result<FindOptionalChunks::Reply> read_optional_chunks(const meta::ReadContext& state,
+                                                       const FindOptionalChunks& op) {
+  FindOptionalChunks::Reply reply;
+  for (const codec::ChunkHash& hash : op.hashes) {
+    const auto record = state.load<ChunkRecord>(chunk_key(hash));
+    if (record && record->upload != Upload::required) reply.segments.push_back(record->location.segment);
   }
   return reply;
 }
@@ -95,7 +105,7 @@ void require_chunk(meta::ApplyContext& context, ChunkRecord& record, IndexEffect
 void note_move(meta::ApplyContext& context, ChunkRecord& record, IndexEffects& effects) {
   if (record.upload == Upload::optional || record.upload == Upload::optional_moved) {
     record.upload = Upload::optional_moved;
-  } else if (meta::level_of(context) >= meta::kRequiredContentLevel) {
+  } else if (record.upload == Upload::required || meta::level_of(context) >= meta::kRequiredContentLevel) {
     require_chunk(context, record, effects);
     if (!CFS_MUTANT(backup_move_forgets_requirement)) effects.required.insert(record.location.segment);
   }
@@ -106,7 +116,8 @@ void require_segment(meta::ApplyContext& context, const SegmentRecord& record, b
 }
 
 void require_lost_segment(meta::ApplyContext& context, const SegmentRecord& record) {
-  store_required(context, record, {.since = record.granted});
+  store_required(context, record,
+                 {.since = CFS_MUTANT(backup_passes_lost_object) ? context.hlc() : record.granted});
 }
 
 void forget_required(meta::ApplyContext& context, SegmentId segment) {
@@ -116,6 +127,13 @@ void forget_required(meta::ApplyContext& context, SegmentId segment) {
 bool is_required(const meta::ReadContext& state, const SegmentRecord& record) {
   return tier_use_of(state, record) != meta::TierUse::off &&
          (is_required_by_policy(state, record) || state.get(required_key(record.id)));
+}
+
+bool belongs_in_store(const meta::ReadContext& state, const SegmentRecord& record) {
+  if (CFS_MUTANT(backup_off_forgets_requirement) && tier_use_of(state, record) == meta::TierUse::off)
+    return false;
+  return state.get(stored_key(record.id)) || record.state == SegmentState::away ||
+         is_required_by_policy(state, record) || state.get(required_key(record.id));
 }
 
 Hlc last_unrequired_move(const meta::ReadContext& state) {
@@ -129,6 +147,7 @@ void register_required(meta::OperationTable& table) {
   table.command<RequireSegments>(apply_require_segments, meta::claims_nothing,
                                  {.procedure = meta::propose_if_known<RequireSegments, kLevel>});
   table.query<FindUnrequired>(read_unrequired);
+  table.query<FindOptionalChunks>(read_optional_chunks);
 }
 
 }  // namespace claudefs::data

@@ -96,6 +96,7 @@ TEST(Golden, OperationsAndMessagesOfTheDataPlane) {
   OPERATION(WantSegments);
   OPERATION(RequireSegments);
   OPERATION(FindUnrequired);
+  OPERATION(FindOptionalChunks);
   OPERATION(RemoveSegments);
   OPERATION(AuditChunks);
   OPERATION(AuditSegments);

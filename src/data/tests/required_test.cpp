@@ -4,6 +4,7 @@
 
 #include <gtest/gtest.h>
 
+#include "data/detail/background/repack.h"
 #include "data/tests/service_rig.h"
 #include "meta/session_volume.h"
 
@@ -28,7 +29,9 @@ struct Required : ::testing::Test {
     return wire::decode<typename Op::Reply>(shards.call(kShard, Op::kKind, wire::encode(op), now).value())
         .value();
   }
-  void refer(VolumeId volume) { call(meta::ChunkDeltas{{{hash, 1, places[0], 4096}}, volume}); }
+  void refer(VolumeId volume) {
+    call(meta::ChunkDeltas{{{hash, 1, places[0], 4096}}, volume, volume == kTiered});
+  }
   void move(std::size_t from, std::size_t to) {
     call(MoveChunks{{{hash, places[from], places[to]}}, Hlc{~u64{0}}});
   }
@@ -61,6 +64,36 @@ TEST_F(Required, AMoveThatOvertakesTheReferenceMakesEarlierBackupsIncomplete) {
   EXPECT_TRUE(is_required(1));
   EXPECT_FALSE(is_required(0));
   EXPECT_GT(last_unrequired_move(shards.shard(kShard)), backup);
+}
+
+TEST_F(Required, TheSendersPolicyCounts) {
+  call(meta::TellTierPolicy{kCached, {meta::TierUse::tiered, 86400}});
+  refer(kCached);
+  EXPECT_TRUE(is_required(0));
+}
+
+TEST_F(Required, AMoveOutOfARequiredSegmentMarksTheChunkAlsoUnderTierOff) {
+  call(RequireSegments{{places[0].segment}});
+  call(meta::TellTierPolicy{kTiered, {meta::TierUse::off}});
+  const meta::ReadContext& state = shards.shard(kShard);
+  const KeptAs kept =
+      into_batches(&state, {state.load<SegmentRecord>(segment_key(places[0].segment)).value()}, now)
+          .at(0)
+          .kept;
+  EXPECT_EQ(call(FindOptionalChunks{{hash}}).segments, std::vector{places[0].segment});
+  call(MoveChunks{{{hash, places[0], places[1]}}, Hlc{~u64{0}}, kept.is_required()});
+  EXPECT_TRUE(call(FindOptionalChunks{{hash}}).segments.empty());
+  call(meta::TellTierPolicy{kTiered, {meta::TierUse::tiered, 86400}});
+  EXPECT_TRUE(is_required(1));
+}
+
+TEST_F(Required, ADeltaFromARequiredSegmentRequiresItsBase) {
+  codec::ChunkHash base{};
+  base.bytes[0] = std::byte{1};
+  call(meta::ChunkDeltas{{{base, 1, places[2], 4096}}, kTiered, true});
+  call(ReduceChunks{{{hash, places[0], {places[1].segment, 0, 10}, base}}, Hlc{~u64{0}}, true});
+  EXPECT_TRUE(is_required(1));
+  EXPECT_TRUE(is_required(2));
 }
 
 TEST_F(Required, TierOffOverridesIt) {

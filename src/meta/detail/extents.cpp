@@ -114,7 +114,7 @@ void add_reference(std::map<codec::ChunkHash, ChunkDeltas::Delta>& deltas, const
 }
 
 void emit_deltas(ApplyContext& context, const std::map<codec::ChunkHash, ChunkDeltas::Delta>& deltas,
-                 VolumeId volume) {
+                 VolumeId volume, bool is_required) {
   std::map<ShardId, ChunkDeltas> messages;
   std::vector<codec::ChunkHash> rearranged;
   for (const auto& [hash, delta] : deltas) {
@@ -123,8 +123,13 @@ void emit_deltas(ApplyContext& context, const std::map<codec::ChunkHash, ChunkDe
   }
   if (!rearranged.empty() && volume != VolumeId{} && is_being_scanned(context, volume))
     require_chunks(context, rearranged);
+  if (messages.empty()) return;
+  // The sender decides, because the policy may change before the message arrives.
+  const bool is_optional = !is_required && tier_policy_of(context, volume).use != TierUse::cache &&
+                           level_of(context) >= kRequiredContentLevel;
   for (auto& [shard, message] : messages) {
     message.volume = volume;
+    message.is_optional = is_optional;
     context.emit(shard, message);
   }
 }
@@ -188,10 +193,21 @@ void ContentEdit::add(const Extent& extent) {
   added_until_ = std::max(added_until_, end_of(extent));
 }
 
-void ContentEdit::repack(const std::vector<Extent>& before, const std::vector<Extent>& after) {
+bool ContentEdit::repack(const std::vector<Extent>& before, const std::vector<Extent>& after,
+                         Hlc optional_at) {
+  const auto is_chunk = [](const Extent& extent) { return std::holds_alternative<ChunkRef>(extent.content); };
+  if (optional_at != Hlc{} && std::ranges::any_of(before, is_chunk) &&
+      may_have_backup_since(context_, optional_at))
+    return false;
   for (const Extent& extent : before) drop(extent);
   for (const Extent& extent : after) put(extent);
   skip_repacking();
+  if (optional_at != Hlc{} || level_of(context_) < kRequiredContentLevel ||
+      CFS_MUTANT(backup_repack_forgets_requirement))
+    return true;
+  for (const Extent& extent : after)
+    if (is_chunk(extent)) required_.push_back(std::get<ChunkRef>(extent.content).hash);
+  return true;
 }
 
 // What this edit leaves of a chunk is a lower bound for its live bytes, so most small overwrites queue
@@ -226,7 +242,10 @@ void ContentEdit::discard_all() {
 
 void ContentEdit::finish(bool touched) {
   if (!context_.keeps_accounts()) return;
-  emit_deltas(context_, deltas_, inode_.volume);
+  emit_deltas(context_, deltas_, inode_.volume, !required_.empty());
+  // A new chunk that the file had already may gain no reference to carry the mark.
+  std::erase_if(required_, [this](const codec::ChunkHash& hash) { return deltas_.at(hash).references > 0; });
+  require_chunks(context_, required_);
   want_chunks(context_, inode_.volume, deltas_);
   queue_partial_chunks();
   change_usage(context_, {.inline_bytes = inline_bytes_});

@@ -26,8 +26,10 @@ class ContentEdit {
   void cut(u64 begin, u64 end);
   // Nothing may overlap the extent.
   void add(const Extent& extent);
-  // Replaces existing extents by others that cover the same ranges. The inode does not change.
-  void repack(const std::vector<Extent>& before, const std::vector<Extent>& after);
+  // Replaces existing extents by others that cover the same ranges. The inode does not change. `optional_at`
+  // is as in RepackRegions. Returns false, and changes nothing, if a backup may hold the old chunks since.
+  [[nodiscard]] bool repack(const std::vector<Extent>& before, const std::vector<Extent>& after,
+                            Hlc optional_at);
   // finish() queues no region for the changes so far.
   void skip_repacking() {
     parts_put_.clear();
@@ -52,6 +54,7 @@ class ContentEdit {
   // earlier edits that it has dropped.
   std::map<u64, Extent> parts_put_;
   std::vector<Extent> parts_dropped_;
+  std::vector<codec::ChunkHash> required_;  // new chunks with bytes that backups must keep
   std::map<u64, InlineChange> inline_regions_;
   i64 inline_extents_ = 0;
   i64 inline_bytes_ = 0;
@@ -63,8 +66,9 @@ class ContentEdit {
 std::string first_inline_row(const ReadContext& context, const Inode& file);
 
 // Sends the deltas that are not 0 to the chunks' shards, in one message each. `volume` has the content.
+// New references require their chunks in the object store if it has tier=cache, or with `is_required`.
 void emit_deltas(ApplyContext& context, const std::map<codec::ChunkHash, ChunkDeltas::Delta>& deltas,
-                 VolumeId volume = {});
+                 VolumeId volume = {}, bool is_required = false);
 void add_reference(std::map<codec::ChunkHash, ChunkDeltas::Delta>& deltas, const ChunkRef& chunk,
                    i64 references);
 

@@ -39,35 +39,31 @@ Result<std::optional<std::vector<Extent>>> extents_replaced_by(const ReadContext
   return is_unchanged ? std::optional(std::move(found)) : std::nullopt;
 }
 
-// Backups keep what was written under tier=cache. A region has only the time of its last write, so this goes
-// by the file's age. The index must have the references first.
-void require_if_once_cached(ApplyContext& context, const Inode& file, const ConsolidateRegions::Item& item) {
+// Backups keep what was written under tier=cache. A region has only the time of its last write, so this also
+// goes by the file's age.
+bool may_be_written_as_cached(const ReadContext& context, const Inode& file, const QueuedRegion& region) {
   const Hlc last_cached = last_cached_at(context, owning_volume(file.volume));
-  if (last_cached == Hlc{} || file.born > time_of(last_cached)) return;
-  std::vector<codec::ChunkHash> hashes;
-  for (const ConsolidateRegions::Part& part : item.parts)
-    for (const Extent& extent : part.replacements)
-      if (const auto* chunk = std::get_if<ChunkRef>(&extent.content)) hashes.push_back(chunk->hash);
-  require_chunks(context, hashes);
+  return last_cached != Hlc{} && (region.touched <= last_cached || file.born <= time_of(last_cached)) &&
+         !CFS_MUTANT(backup_consolidation_forgets_cache);
 }
 
 // False if a part was skipped. The file's attributes stay as they are.
-Result<bool> consolidate_region(ApplyContext& context, const ConsolidateRegions::Item& item) {
+Result<bool> consolidate_region(ApplyContext& context, const ConsolidateRegions::Item& item,
+                                Hlc optional_at) {
   if (item.parts.empty()) return true;
   const std::optional<Inode> file = context.load<Inode>(inode_key(item.region.inode));
   if (!file || !check_free(context, inode_lock(file->id), false)) return false;
+  if (may_be_written_as_cached(context, *file, item.region)) optional_at = {};
   Inode content = *file;
   content.extent_generation = item.region.generation;  // it may be staged by another site
   ContentEdit edit(context, content);
   bool did_all = true;
   for (const ConsolidateRegions::Part& part : item.parts) {
     TRY_ASSIGN(const auto replaced, extents_replaced_by(context, content, part));
-    if (replaced) edit.repack(*replaced, part.replacements);
-    did_all &= replaced.has_value();
+    did_all &= replaced && edit.repack(*replaced, part.replacements, optional_at);
   }
   CFS_PROBE(meta_region_consolidated, "the inline data of a region becomes chunks");
   edit.finish(false);
-  require_if_once_cached(context, *file, item);
   store_inode(context, *file, *file);  // a pinned file's new chunks must stay on flash too
   return did_all;
 }
@@ -77,7 +73,7 @@ Result<RepackRegions::Reply> apply_consolidate_regions(ApplyContext& context, co
     return fail(Errc::conflict, "the pins of its chunks have expired");
   RepackRegions::Reply reply;
   for (const ConsolidateRegions::Item& item : op.items) {
-    TRY_ASSIGN(const bool did_all, consolidate_region(context, item));
+    TRY_ASSIGN(const bool did_all, consolidate_region(context, item, op.optional_at));
     if (!did_all) reply.skipped.push_back(item.region);
     std::string key = inline_region_key(item.region);
     const std::optional<InlineRegionRecord> row = context.load<InlineRegionRecord>(key);

@@ -15,8 +15,8 @@
 namespace claudefs::meta {
 namespace {
 
-// False if the file has changed there. Its attributes stay as they are.
-Result<bool> replace_extents(ApplyContext& context, const RepackRegions::Item& item) {
+// False if it has to be planned again. The file's attributes stay as they are.
+Result<bool> replace_extents(ApplyContext& context, const RepackRegions::Item& item, Hlc optional_at) {
   TRY_ASSIGN(const auto ranges, ranges_covered_by(item.work.extents));
   TRY_ASSIGN(const auto replaced, ranges_covered_by(item.replacements));
   if (ranges != replaced) return fail(Errc::invalid_argument, "a repack must keep the ranges of its extents");
@@ -30,9 +30,9 @@ Result<bool> replace_extents(ApplyContext& context, const RepackRegions::Item& i
   };
   if (!std::ranges::all_of(item.work.extents, is_unchanged) && !CFS_MUTANT(meta_repack_overwrites))
     return false;
-  CFS_PROBE(meta_region_repacked, "the live parts of mostly dead chunks are rewritten");
   ContentEdit edit(context, *file);
-  edit.repack(item.work.extents, item.replacements);
+  if (!edit.repack(item.work.extents, item.replacements, optional_at)) return false;
+  CFS_PROBE(meta_region_repacked, "the live parts of mostly dead chunks are rewritten");
   edit.finish(false);
   store_inode(context, *file, *file);  // a pinned file's new chunks must stay on flash too
   return true;
@@ -54,7 +54,7 @@ Result<RepackRegions::Reply> apply_repack_regions(ApplyContext& context, const R
     return fail(Errc::conflict, "the pins of its chunks have expired");
   RepackRegions::Reply reply;
   for (const RepackRegions::Item& item : op.items) {
-    TRY_ASSIGN(const bool replaced, replace_extents(context, item));
+    TRY_ASSIGN(const bool replaced, replace_extents(context, item, op.optional_at));
     if (!replaced)
       reply.skipped.push_back(item.work.region);
     else if (item.work.is_complete)

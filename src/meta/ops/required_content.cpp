@@ -10,6 +10,7 @@
 #include "meta/hlc.h"
 #include "meta/image_ids.h"
 #include "meta/ops/propose_if_known.h"
+#include "meta/shard_cut.h"
 #include "meta/warming.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
@@ -27,10 +28,20 @@ constexpr std::size_t kContentSeekCost = 4;   // in rows
 constexpr int kContentPagesPerDelivery = 64;  // bounds the outbox while a receiver is down
 constexpr std::chrono::seconds kContentScanRound{2};
 constexpr std::chrono::minutes kContentDeliveredWithin{1};
+constexpr u64 kBackupsApartMs = 10'000;  // less than the time between their moments
+
+struct TierHistory {
+  Hlc last_cached{};
+  Hlc turned_off{};
+  static auto fields(auto& self) { return field_list(self.last_cached, self.turned_off); }
+};
 
 std::string content_scan_key() { return Key(Table::machine).text("M").take(); }
-std::string last_cached_key(VolumeId volume) {
+std::string tier_history_key(VolumeId volume) {
   return Key(Table::machine).text("P").be64(volume.value).take();
+}
+TierHistory tier_history_of(const ReadContext& state, VolumeId volume) {
+  return state.load<TierHistory>(tier_history_key(volume)).value_or(TierHistory{});
 }
 
 // 0: the extents are being purged, and no snapshot can read them.
@@ -150,8 +161,8 @@ std::optional<u64> content_scan_to_continue(const ReadContext& state) {
   return scan.pending && !waits_for_clone(state, scan) ? std::optional(scan.round) : std::nullopt;
 }
 
-// The scan relies on the index shards for references that are made after it has passed. So these must know
-// the policy and the level first.
+// The index shards mark the chunks of references that are made after the scan has passed. So they must know
+// the level first.
 runtime::Task<Result<void>> continue_content_scan(ShardService* service, ShardId shard, u64 round) {
   co_await wait_for_delivery(service, std::vector(1, ShardId{0}),
                              service->env().now() + kContentDeliveredWithin);
@@ -205,9 +216,14 @@ bool is_being_scanned(const ReadContext& state, VolumeId volume) {
 
 void note_tier_change(ApplyContext& context, VolumeId volume, TierUse to) {
   if (level_of(context) < kRequiredContentLevel) return;
-  const bool was_cache = tier_policy_of(context, volume).use == TierUse::cache;
-  if (was_cache && to != TierUse::cache && !CFS_MUTANT(backup_policy_releases_segments))
-    context.store(last_cached_key(volume), HlcRecord{context.hlc()});
+  const TierUse from = tier_policy_of(context, volume).use;
+  const bool was_cache = from == TierUse::cache;
+  if (from != to) {
+    TierHistory history = tier_history_of(context, volume);
+    if (was_cache && !CFS_MUTANT(backup_policy_releases_segments)) history.last_cached = context.hlc();
+    if (to == TierUse::off) history.turned_off = context.hlc();
+    context.store(tier_history_key(volume), history);
+  }
   ContentScan scan = content_scan_of(context);
   if (!was_cache && to == TierUse::cache) {
     if (!scan.pending) scan = {.pending = true, .round = scan.round};
@@ -219,7 +235,18 @@ void note_tier_change(ApplyContext& context, VolumeId volume, TierUse to) {
 }
 
 Hlc last_cached_at(const ReadContext& state, VolumeId volume) {
-  return state.load<HlcRecord>(last_cached_key(volume)).value_or(HlcRecord{}).hlc;
+  return tier_history_of(state, volume).last_cached;
+}
+
+Hlc turned_off_at(const ReadContext& state, VolumeId volume) {
+  return tier_history_of(state, volume).turned_off;
+}
+
+// A moment is announced ahead, and then hides the one before it.
+bool may_have_backup_since(const ApplyContext& context, Hlc since) {
+  const Hlc moment = awaited_backup(context).value_or(LogChanges{}).at;
+  return moment > since && (moment <= context.hlc() || hlc_after(since, kBackupsApartMs) < context.hlc()) &&
+         !CFS_MUTANT(backup_repack_passes_moment);
 }
 
 runtime::Task<void> run_content_scan(ShardService* service, ShardId shard) {

@@ -6,7 +6,9 @@
 #include "meta/detail/region_queue.h"
 #include "meta/level.h"
 #include "meta/service/growth_limit.h"
+#include "meta/shard_cut.h"
 #include "meta/tests/one_shard.h"
+#include "meta/tier_policy.h"
 
 namespace claudefs::meta::testing {
 namespace inline_regions_test {
@@ -38,7 +40,10 @@ class CountingReader final : public ReadContext {
 
 struct InlineRegions : ::testing::Test {
   InlineRegions() {
-    shard.table.command<ChunkDeltas>([](ApplyContext&, const ChunkDeltas&) { return Result<Nothing>(); });
+    shard.table.command<ChunkDeltas>([](ApplyContext&, const ChunkDeltas& op) {
+      last_deltas = op;
+      return Result<Nothing>();
+    });
     file = shard.run(Create{kRootInode, "f"})->inode.id;
   }
   void upgrade() { ASSERT_TRUE(shard.run(SetLevel{kInlineRegionLevel})); }
@@ -75,6 +80,17 @@ struct InlineRegions : ::testing::Test {
   ConsolidateRegions plan() { return plan(shard.machine->reader()); }
   u64 inline_bytes() { return shard.ask(ShardUsage{})->inline_bytes; }
 
+  void make_tiered() {
+    ASSERT_TRUE(
+        shard.run(TellTierPolicy{shard.ask(GetAttributes{file})->inode.volume, {TierUse::tiered, 1}}));
+  }
+  ConsolidateRegions plan_as_optional() {
+    ConsolidateRegions op = plan();
+    op.optional_at = shard.stamp();
+    return op;
+  }
+
+  static inline ChunkDeltas last_deltas;
   OneShard shard;
   InodeId file;
 };
@@ -128,6 +144,33 @@ TEST_F(InlineRegions, an_overwrite_or_truncation_during_the_work_holds_up_only_i
   EXPECT_EQ(now[0].content.index(), 0u);
   EXPECT_EQ(now[1], chunk_at(8_KiB, 8_KiB));
   EXPECT_EQ(due().size(), 1u);
+}
+
+TEST_F(InlineRegions, what_was_written_under_tier_cache_stays_required) {
+  upgrade();
+  write(0, 100);
+  make_tiered();
+  write(100, 100);
+  ASSERT_TRUE(shard.run(plan_as_optional()));
+  EXPECT_FALSE(last_deltas.is_optional);
+  file = shard.run(Create{kRootInode, "later"})->inode.id;
+  write(0, 100);
+  ASSERT_TRUE(shard.run(plan_as_optional()));
+  EXPECT_TRUE(last_deltas.is_optional);
+}
+
+TEST_F(InlineRegions, a_chunk_that_a_backup_may_hold_since_the_plan_is_not_replaced) {
+  upgrade();
+  make_tiered();
+  file = shard.run(Create{kRootInode, "later"})->inode.id;
+  commit({chunk_at(0, 100)});
+  write(100, 100);
+  const ConsolidateRegions op = plan_as_optional();
+  ASSERT_TRUE(shard.run(LogChanges{1, 0, hlc_after(shard.stamp(), 3000)}));
+  shard.milliseconds += 3000;
+  EXPECT_EQ(shard.run(op)->skipped.size(), 1u);
+  write(100, 100);
+  EXPECT_TRUE(shard.run(plan_as_optional())->skipped.empty());
 }
 
 TEST_F(InlineRegions, small_neighbours_join_and_large_ones_do_not) {

@@ -21,6 +21,7 @@ using namespace std::chrono_literals;
 
 constexpr meta::TierPolicy kTieredLate{meta::TierUse::tiered, meta::kTierAfterUsual};
 constexpr meta::TierPolicy kTieredSoon{meta::TierUse::tiered, 300};
+constexpr meta::TierPolicy kOff{meta::TierUse::off};
 constexpr u64 kFiles = 12;
 
 struct Scripted : BackupJob {
@@ -58,6 +59,16 @@ struct Scripted : BackupJob {
       texts += found.text + "\n";
     return texts;
   }
+  // Runs until the next backup's moment is so near.
+  void approach_moment(u64 milliseconds) {
+    const auto is_near = [&] {
+      const auto backup =
+          meta::awaited_backup(cluster().machine(*cluster().servers()[0], ShardId{0})->reader());
+      const meta::Hlc wall = meta::hlc_of(env().wall_now());
+      return backup && backup->at > wall && backup->at < meta::hlc_after(wall, milliseconds);
+    };
+    while (!is_near()) cluster().world().run_for(50ms);
+  }
   void expect_whole_backups() {
     finish();
     EXPECT_EQ(violations(), std::vector<std::string>());
@@ -75,8 +86,8 @@ void share_then_tier_the_first_writer(Scripted& job) {
   ASSERT_NE(job.sum(&data::StorageSummaryReply::moved_bytes), 0u);
 }
 
-void archive(Scripted& job) {
-  job.create_volume("archive", kTieredSoon);
+void archive(Scripted& job, meta::Dedupe dedupe = meta::Dedupe::cluster) {
+  job.create_volume("archive", kTieredSoon, dedupe);
   job.fill("archive");
   job.pass(10min);
   ASSERT_GE(job.evicted(), kFiles * 48_KiB);
@@ -140,6 +151,96 @@ TEST(BackupJobs, AReencryptedArchiveLeavesFlashAgain) {
   job.expect_whole_backups();
 }
 
+TEST(BackupJobs, ARepackedArchiveStaysInThem) {
+  Scripted job;
+  archive(job);
+  job.truncate("archive");
+  job.pass(2min);
+  job.expect_whole_backups();
+}
+
+TEST(BackupJobs, RepackingUploadsNothingEarly) {
+  Scripted job;
+  job.create_volume("scratch", kTieredLate);
+  job.fill("scratch");
+  job.truncate("scratch");
+  job.pass(5min);
+  EXPECT_LT(job.sum(&data::StorageSummaryReply::live_bytes), kFiles * 36_KiB);
+  EXPECT_EQ(job.stored(), 0u);
+}
+
+// Each rewrite reads what the one before it has written, and nothing is uploaded in between.
+TEST(BackupJobs, AnArchiveThatIsRewrittenUnderTierOffReturnsToThem) {
+  const Script repack = [](Scripted& job) { job.truncate("archive"); };
+  const Script compact = [](Scripted& job) { job.reencrypt(); };
+  for (const auto& [first, second] : {std::pair(repack, compact), {compact, repack}, {repack, repack}}) {
+    Scripted job;
+    archive(job, meta::Dedupe::volume);
+    job.set_tier("archive", kOff);
+    for (const Script rewrite : {first, second}) {
+      rewrite(job);
+      job.pass(2min);
+    }
+    job.set_tier("archive", kTieredLate);
+    job.expect_whole_backups();
+  }
+}
+
+// The new policy reaches the index before the references do.
+TEST(BackupJobs, AReferenceInFlightKeepsThePolicyThatItWasMadeUnder) {
+  Scripted job(store::kNewestFormat, 3);
+  const std::array volumes{"a", "b", "c"};
+  for (const char* volume : volumes) job.create_volume(volume, {});
+  for (u64 content = 0; content < kFiles; ++content) {  // each in a segment of its own
+    job.create_volume(fmt::format("source{}", content), kTieredLate);
+    job.write(fmt::format("source{}", content), content);
+  }
+  job.approach_moment(100);
+  job.pass(25s);  // that backup is complete, and the next is yet to begin
+  const auto& servers = job.cluster().servers();
+  for (const std::size_t from : {1u, 2u})
+    job.cluster().world().clog(servers[from]->machine->name(), servers[3 - from]->machine->name(), 90s);
+  for (u64 content = 0; content < kFiles; ++content) job.write(volumes.at(content % 3), content);
+  job.approach_moment(400);
+  job.pass(2s);
+  for (const char* volume : volumes) job.set_tier(volume, kTieredLate);
+  job.pass(2min);
+  job.expect_whole_backups();
+}
+
+TEST(BackupJobs, OneWhoseUploadsAreTurnedOffIsIncomplete) {
+  Scripted job;
+  job.create_volume("secret", {}, meta::Dedupe::volume);
+  job.approach_moment(2500);
+  job.fill("secret");
+  job.approach_moment(100);
+  job.pass(400ms);
+  job.set_tier("secret", kOff);
+  job.pass(15s);
+  EXPECT_TRUE(job.alerts().contains("the volume 'secret', where `tier=off` has stopped")) << job.alerts();
+  job.expect_whole_backups();
+}
+
+TEST(BackupJobs, WaitForATieredVolumesSegmentsWhoseObjectsAreLost) {
+  Scripted job;
+  job.create_volume("archive", kTieredSoon);
+  job.fill("archive");
+  const auto is_data = [](const auto& object) { return object.first.size() - object.first.find('/') == 17; };
+  const auto is_uploaded = [&] { return std::ranges::any_of(job.cluster().store()->objects(), is_data); };
+  while (!is_uploaded()) job.cluster().world().run_for(100ms);
+  job.set_tier("archive", kTieredLate);  // so that it stays on flash
+  job.pass(2min);
+  ASSERT_EQ(job.evicted(), 0u);
+  job.approach_moment(100);
+  job.pass(20s);
+  std::map<std::string, Buffer> objects = job.cluster().store()->objects();
+  std::erase_if(objects, is_data);
+  job.cluster().store()->load(std::move(objects));
+  job.cluster().store()->set_bandwidth(10'000);
+  job.forget_backups();
+  job.expect_whole_backups();
+}
+
 TEST(BackupJobs, AReferenceRequiresAChunkAndItsBase) {
   Scripted job;
   job.create_volume("bases", kTieredLate);
@@ -178,13 +279,7 @@ TEST(BackupJobs, AreIncompleteAndSayWhyUntilTheScanHasEnded) {
   job.fill("source");
   job.clone("source", "clone");
   job.pass(1min);
-  const auto has_begun = [&] {
-    const auto backup =
-        meta::awaited_backup(job.cluster().machine(*job.cluster().servers()[0], ShardId{0})->reader());
-    return backup && backup->at > meta::hlc_of(job.env().wall_now()) &&
-           backup->at < meta::hlc_after(meta::hlc_of(job.env().wall_now()), 400);
-  };
-  while (!has_begun()) job.cluster().world().run_for(50ms);
+  job.approach_moment(400);
   job.set_tier("clone", {});
   job.pass(15s);
   EXPECT_TRUE(job.alerts().contains("It may lack older data of the volume 'clone'")) << job.alerts();

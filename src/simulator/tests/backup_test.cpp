@@ -153,6 +153,31 @@ TEST_F(SlowBackup, ItsWritersGoOnThroughElections) {
   expect_all_rows();
 }
 
+// The writer is not the member that its group prefers, so leadership never returns to it. The coordinator
+// stays, and would soon start a second writer.
+TEST_F(SlowBackup, ItsWritersReportAfterTheyHaveLostLeadership) {
+  const ShardId shard{1};
+  const auto leader = [&] {
+    return std::ranges::find_if(cluster.servers(), [&](const auto& one) { return one->leads(shard); })->get();
+  };
+  const auto next_beginning = [&] {
+    for (const u64 begun = copies().begun; copies().begun == begun;) world.run_for(100ms);
+    return world.now();
+  };
+  const runtime::Instant first = next_beginning();
+  world.run_for(next_beginning() - first - 2s);  // until shortly before the third
+  const u64 number = copies().begun + 1;
+  const Server* const preferred = leader();
+  pass_on_leadership(shard);
+  next_beginning();
+  world.run_for(500ms);
+  ASSERT_NE(leader(), preferred);
+  pass_on_leadership(shard);
+  for (int seconds = 0; seconds < 60 && copies().kept.back().number < number; ++seconds) world.run_for(1s);
+  EXPECT_EQ(copies().kept.back().number, number) << "it has needed a second writer";
+  EXPECT_TRUE(copies().kept.back().is_complete());
+}
+
 TEST_F(SlowBackup, ANewLeaderWritesThePartOfADeadOne) {
   const meta::Hlc at = begin_with_many_rows();
   Server& leader =

@@ -11,11 +11,10 @@ namespace inline_data_test {
 using namespace std::chrono_literals;
 
 struct InlineData : ::testing::Test {
-  static constexpr u16 kShards = 2;
-  explicit InlineData(bool fast_devices = false)
+  explicit InlineData(bool fast_devices = false, u16 shards = 2)
       : rig({.servers = 3,
              .clients = 0,
-             .shards = kShards,
+             .shards = shards,
              .trash = true,
              .fast_devices = fast_devices,
              .server_bytes = 512_MiB}),
@@ -37,7 +36,7 @@ struct InlineData : ::testing::Test {
   }
   u64 inline_bytes() {
     u64 bytes = 0;
-    for (u16 shard = 0; shard < kShards; ++shard)
+    for (u16 shard = 0; shard < rig.cluster.options().shards; ++shard)
       bytes += rig.call(ShardId{shard}, meta::ShardUsage()).value().inline_bytes;
     return bytes;
   }
@@ -109,7 +108,7 @@ TEST_F(InlineData, overwrites_truncations_and_crashes_during_it_lose_nothing) {
 }
 
 struct FullDevice : InlineData {
-  FullDevice() : InlineData(true) {}
+  explicit FullDevice(u16 shards = 2) : InlineData(true, shards) {}
   void leave_free(std::optional<u64> bytes) {
     for (const auto& server : rig.cluster.servers()) server->machine->fill_disk(bytes);
     rig.world.run_for(25s);
@@ -185,6 +184,20 @@ TEST_F(FullDevice, slows_a_writer_that_would_outrun_the_consolidation) {
   EXPECT_TRUE(has_alert("metadata_device_short"));
   EXPECT_LT(most, 2_MiB);
   expect_settled();
+}
+
+struct FullDeviceOfManyShards : FullDevice {
+  FullDeviceOfManyShards() : FullDevice(64) {}
+};
+
+// The room lasts 20 s, so the writer may add about 600 KiB in a simulated second.
+TEST_F(FullDeviceOfManyShards, gives_the_only_growing_shard_all_of_the_room) {
+  leave_free(fill() + 12_MiB);
+  const Buffer record = Buffer::copy_of(std::string(16_KiB, 'r'));
+  for (const runtime::Instant end = rig.world.now() + 10s; rig.world.now() < end;)
+    ASSERT_TRUE(write(model.size(), record));
+  EXPECT_TRUE(has_alert("metadata_device_short"));
+  EXPECT_GT(model.size(), 3_MiB);
 }
 
 }  // namespace inline_data_test

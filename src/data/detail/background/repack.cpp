@@ -26,13 +26,12 @@ static KeptAs::InStore in_store_of(const meta::ReadContext& state, const Segment
                                    VolumeId apart) {
   using enum KeptAs::InStore;
   if (meta::level_of(state) < meta::kRequiredContentLevel || CFS_MUTANT(backup_rewrite_forgets_archive) ||
-      CFS_MUTANT(backup_move_forgets_requirement) ||
-      meta::tier_policy_of(state, apart).use == meta::TierUse::off)
+      CFS_MUTANT(backup_move_forgets_requirement))
     return by_policy;
-  if (segment.state == SegmentState::away) return evicted;
-  return apart != VolumeId{} && (state.get(stored_key(segment.id)) || is_required(state, segment))
-             ? required
-             : by_policy;
+  // Under tier=off nothing is uploaded, so it stays on flash.
+  if (segment.state == SegmentState::away && meta::tier_policy_of(state, apart).use != meta::TierUse::off)
+    return evicted;
+  return belongs_in_store(state, segment) ? required : by_policy;
 }
 
 runtime::Task<bool> waits_for_uploads(Background* background, ShardId shard, KeptAs kept) {
@@ -117,8 +116,8 @@ runtime::Task<Result<PackedChunks>> ChunkPacker::write(DirectWriter& writer, std
     seal.segments.push_back(written.sealed);
     seal.segments.back().reduced = reduced;
     co_await background_.router.call(shard_of(written.sealed.id), std::move(seal));
-    if (kept.in_store != KeptAs::InStore::by_policy) {
-      RequireSegments required{{written.sealed.id}, kept.in_store == KeptAs::InStore::evicted};
+    if (kept.in_store == KeptAs::InStore::evicted) {
+      RequireSegments required{.segments = {written.sealed.id}, .evict = true};
       co_await background_.router.call(shard_of(written.sealed.id), std::move(required));
     }
     if (kept.pinned && !CFS_MUTANT(data_move_forgets_pin))

@@ -15,6 +15,7 @@ struct KeptAs {
   VolumeId apart{};     // the volume, if it has a say in what goes to the object store
   bool pinned = false;  // it is not to leave flash now
   InStore in_store = InStore::by_policy;
+  bool is_required() const { return in_store != InStore::by_policy; }
   auto operator<=>(const KeptAs&) const = default;
 };
 struct SegmentBatch {

@@ -13,6 +13,7 @@ void read_segment_rows(const meta::ReadContext& state, SegmentId segment) {
   (void)wanted_of(state, segment);
   for (const auto key : {encrypted_segment_key, stored_key, kept_key, required_key})
     (void)state.get(key(segment));
+  (void)belongs_in_store(state, *record);
   (void)is_required(state, *record);
 }
 

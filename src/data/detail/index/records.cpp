@@ -136,6 +136,7 @@ void IndexEffects::emit(meta::ApplyContext& context) const {
     by_shard[meta::shard_of_chunk(hash, context.shard_count())].deltas.push_back({hash, references, {}, 0});
   for (auto& [shard, op] : by_shard) {
     op.volume = volume;
+    op.is_optional = meta::level_of(context) >= meta::kRequiredContentLevel;  // see required_bases
     context.emit(shard, op);
   }
   meta::require_chunks(context, required_bases, for_upload);

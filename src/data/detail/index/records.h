@@ -159,7 +159,8 @@ struct MoveChunks {  // command
   };
   std::vector<Move> moves;
   Hlc valid_until{};
-  static auto fields(auto& self) { return field_list(self.moves, self.valid_until); }
+  bool required = false;  // from level 5: their segments belong in the object store, so they get the mark
+  static auto fields(auto& self) { return field_list(self.moves, self.valid_until, self.required); }
 };
 
 // --- the second tier of reduction: how the steps fit together, docs/formats/data-index.md ---
@@ -226,7 +227,8 @@ struct ReduceChunks {  // command
   };
   std::vector<Form> forms;
   Hlc valid_until{};
-  static auto fields(auto& self) { return field_list(self.forms, self.valid_until); }
+  bool required = false;  // as in MoveChunks
+  static auto fields(auto& self) { return field_list(self.forms, self.valid_until, self.required); }
 };
 struct SegmentsReduced {  // command: the second tier has looked at all their chunks
   static constexpr u16 kKind = 0x020c;

@@ -13,8 +13,9 @@ using runtime::Task;
 
 constexpr std::size_t kRepackExtentsAtOnce = 4096;
 
-static meta::RepackRegions repack_command(std::vector<meta::RegionWork> regions, const StoredChunks& stored) {
-  meta::RepackRegions out{.valid_until = stored.valid_until};
+static meta::RepackRegions repack_command(std::vector<meta::RegionWork> regions, const StoredChunks& stored,
+                                          Hlc optional_at) {
+  meta::RepackRegions out{.valid_until = stored.valid_until, .optional_at = optional_at};
   auto chunk = stored.chunks.begin();
   for (meta::RegionWork& work : regions) {
     meta::RepackRegions::Item& item = out.items.emplace_back(std::move(work));
@@ -26,8 +27,8 @@ static meta::RepackRegions repack_command(std::vector<meta::RegionWork> regions,
 
 // Each chunk is a part, so that a page that is written again holds up nothing else.
 static meta::ConsolidateRegions consolidate_command(const std::vector<meta::RegionWork>& regions,
-                                                    const StoredChunks& stored) {
-  meta::ConsolidateRegions out{.valid_until = stored.valid_until};
+                                                    const StoredChunks& stored, Hlc optional_at) {
+  meta::ConsolidateRegions out{.valid_until = stored.valid_until, .optional_at = optional_at};
   auto chunk = stored.chunks.begin();
   for (const meta::RegionWork& work : regions) {
     meta::ConsolidateRegions::Item& item = out.items.emplace_back(work.region, work.is_complete);
@@ -129,10 +130,12 @@ Task<Result<meta::RepackRegions::Reply>> Consolidator::replace(ShardId shard, Vo
   for (const Buffer& chunk : batch.chunks) bytes += chunk.size();
   if (!is_inline && bytes != 0) co_await background_.throttle.pay(2 * bytes);
   const StoredChunks stored = co_await store(shard, volume, std::move(batch.chunks));
-  co_await inherit_requirement(&background_, shard, volume, &batch.regions, &stored);
+  const Hlc optional_at = co_await confirm_optional(&background_, shard, volume, &batch.regions);
   if (is_inline)
-    co_return co_await background_.router.call(shard, consolidate_command(batch.regions, stored));
-  co_return co_await background_.router.call(shard, repack_command(std::move(batch.regions), stored));
+    co_return co_await background_.router.call(shard,
+                                               consolidate_command(batch.regions, stored, optional_at));
+  co_return co_await background_.router.call(shard,
+                                             repack_command(std::move(batch.regions), stored, optional_at));
 }
 
 void Consolidator::skip(Walk& walk, const meta::QueuedRegion& region, const Error& why) {

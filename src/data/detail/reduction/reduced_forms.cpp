@@ -135,11 +135,12 @@ Task<Result<void>> Reducer::write_forms(BatchPtr batch, KeptAs kept) {
   co_return Result<void>();
 }
 
-Task<Result<void>> Reducer::tell_index(BatchPtr batch) {
+Task<Result<void>> Reducer::tell_index(BatchPtr batch, KeptAs kept) {
   std::map<ShardId, ReduceChunks> asks;
   for (const ReductionBatch::Chunk& chunk : batch->chunks) {
     ReduceChunks& op = asks[meta::shard_of_chunk(chunk.hash, background_.router.shard_count())];
     op.valid_until = batch->valid_until;
+    op.required = kept.is_required();
     op.forms.push_back({chunk.hash, chunk.from, chunk.to, chunk.base});
     if (CFS_MUTANT(data_delta_names_another_base) && chunk.base)
       op.forms.back().base = batch->chunks.front().hash;

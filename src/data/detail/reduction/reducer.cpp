@@ -135,7 +135,7 @@ Task<Result<void>> Reducer::shorten(BatchPtr batch, KeptAs kept) {
   batch->drop_unchanged();
   co_await write_forms(batch, kept);
   if (batch->epochs) co_await batch->epochs->check_current(batch->key.epoch);
-  co_return co_await tell_index(batch).result();
+  co_return co_await tell_index(batch, kept).result();
 }
 
 // Makes batches whose contents fit into memory: few stored bytes may be many plain ones.

@@ -52,7 +52,7 @@ class Reducer {
   runtime::Task<void> make_forms(BatchPtr batch);
   runtime::Task<Result<void>> pin_neighbours(BatchPtr batch);
   runtime::Task<Result<void>> write_forms(BatchPtr batch, KeptAs kept);
-  runtime::Task<Result<void>> tell_index(BatchPtr batch);
+  runtime::Task<Result<void>> tell_index(BatchPtr batch, KeptAs kept);
 
   Background& background_;
   ServerChunks& chunks_;

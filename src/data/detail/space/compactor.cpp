@@ -293,6 +293,7 @@ Task<Result<u64>> Compactor::tell_index(const Moving& moving) {
   std::vector<Task<Result<MoveChunksReply>>> calls;
   for (auto& [shard, op] : by_shard) {
     op.valid_until = moving.valid_until;
+    op.required = moving.kept.is_required();
     calls.push_back(background_.router.call(shard, std::move(op)));
   }
   u64 moved = 0;

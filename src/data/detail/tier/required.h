@@ -21,7 +21,7 @@ struct RequireSegments {  // command of level 5
   bool evict = false;
   static auto fields(auto& self) { return field_list(self.segments, self.evict); }
 };
-struct FindUnrequired {  // query: those that are on flash, and neither uploaded nor required
+struct FindUnrequired {  // query: those that do not belong in the store
   static constexpr u16 kKind = 0x0475;
   struct Reply {
     std::vector<SegmentId> segments;
@@ -29,6 +29,12 @@ struct FindUnrequired {  // query: those that are on flash, and neither uploaded
   };
   std::vector<SegmentId> segments;
   static auto fields(auto& self) { return field_list(self.segments); }
+};
+struct FindOptionalChunks {  // query: the segment of each that is in the index and has no mark
+  static constexpr u16 kKind = 0x0480;
+  using Reply = FindUnrequired::Reply;
+  std::vector<codec::ChunkHash> hashes;
+  static auto fields(auto& self) { return field_list(self.hashes); }
 };
 template <class Op>
 std::map<ShardId, Op> ask_for_segments(const std::vector<SegmentId>& segments) {
@@ -48,6 +54,8 @@ void require_lost_segment(meta::ApplyContext& context, const SegmentRecord& reco
 // Call it within a SegmentChange.
 void forget_required(meta::ApplyContext& context, SegmentId segment);
 bool is_required(const meta::ReadContext& state, const SegmentRecord& record);
+// It is uploaded or required, or would be without tier=off. Whatever is written from it inherits that.
+bool belongs_in_store(const meta::ReadContext& state, const SegmentRecord& record);
 
 // A backup before this moment may name a required chunk at a place that was never required: the chunk moved
 // while the reference that required it was on its way.

@@ -1,16 +1,14 @@
-// Repacking and consolidation put a file's bytes into new chunks, which have no mark to inherit.
+// Repacking and consolidation put a file's bytes into new chunks. These are required, unless the command
+// shows that the old ones were not: docs/architecture/tier.md, "Required data".
 #pragma once
 
-#include "data/chunk_io.h"
 #include "data/detail/background/background.h"
 #include "meta/partial_chunks.h"
 
 namespace claudefs::data {
 
-// Requires the segments of `stored`, unless backups can do without all old extents of `regions`. Call it
-// before the files refer to the new chunks. Errors: the router's.
-runtime::Task<Result<void>> inherit_requirement(Background* background, ShardId shard, VolumeId volume,
-                                                const std::vector<meta::RegionWork>* regions,
-                                                const StoredChunks* stored);
+// Returns RepackRegions::optional_at for `regions`, which must outlive the call. Errors: the router's.
+runtime::Task<Result<Hlc>> confirm_optional(Background* background, ShardId shard, VolumeId volume,
+                                            const std::vector<meta::RegionWork>* regions);
 
 }  // namespace claudefs::data
