@@ -5,6 +5,7 @@ install(FILES deploy/systemd/claudefs-server.service deploy/systemd/claudefs-nfs
   deploy/systemd/claudefs-renew.service deploy/systemd/claudefs-renew.timer DESTINATION lib/systemd/system)
 install(FILES deploy/systemd/claudefs-web.service DESTINATION lib/systemd/system)
 install(FILES deploy/systemd/claudefs-s3.service DESTINATION lib/systemd/system)
+install(FILES deploy/systemd/claudefs-purge@.service deploy/systemd/claudefs-purge@.timer DESTINATION lib/systemd/system)
 install(FILES deploy/prometheus/alerts.yml DESTINATION share/claudefs/prometheus)
 install(DIRECTORY deploy/grafana DESTINATION share/claudefs)
 install(DIRECTORY deploy/slurm DESTINATION share/claudefs USE_SOURCE_PERMISSIONS)

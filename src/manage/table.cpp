@@ -12,6 +12,8 @@ Table make_operation_table() {
   add_load_operations(table);
   add_event_operations(table);
   add_search_operations(table);
+  add_purge_operations(table);
+  add_chargeback_operations(table);
   add_cluster_operations(table);
   add_data_path_operations(table);
   add_node_operations(table);

@@ -10,9 +10,21 @@ template <class T>
 using Task = runtime::Task<Result<T>>;
 
 // On the wire: never renumber.
-enum class QueryKind : u8 { sql, find, du, users, directories, stale, growth };
-inline constexpr std::array<std::string_view, 7> kQueryKinds{"sql",         "find",  "du",    "users",
-                                                             "directories", "stale", "growth"};
+enum class QueryKind : u8 {
+  sql,
+  find,
+  du,
+  users,
+  directories,
+  stale,
+  growth,
+  groups,
+  find_in_group,  // a kind of its own, because older nodes and mounts would drop the condition
+  unused,         // candidates for a purge
+};
+// Of those that users name.
+inline constexpr std::array<std::string_view, 8> kQueryKinds{"sql",         "find",  "du",     "users",
+                                                             "directories", "stale", "growth", "groups"};
 // By meta::FileType.
 inline constexpr std::array<std::string_view, 8> kTypeNames{"",     "file",   "directory", "symlink",
                                                             "fifo", "socket", "character", "block"};
@@ -28,9 +40,11 @@ struct Query {
   u32 depth = 1;
   u64 limit = 0;       // of rows; 0: none
   bool fresh = false;  // first wait until the index has all that is committed
+  std::optional<u32> gid;
+  u64 unused_seconds = 0;
   static auto fields(auto& self) {
     return field_list(self.kind, self.sql, self.path, self.name, self.type, self.uid, self.min_size,
-                      self.days, self.depth, self.limit, self.fresh);
+                      self.days, self.depth, self.limit, self.fresh, self.gid, self.unused_seconds);
   }
 };
 

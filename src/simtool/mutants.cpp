@@ -50,6 +50,8 @@ constexpr UnitTest kUnitTests[] = {
     {"site_point_", "test_simulator", "RecoveryPoints*", true},
     {"site_dates_by_commit", "test_simulator", "TwoSites.date_a_delayed*", true},
     {"retention_", "test_simulator", "RetentionJobs.*", true},
+    {"purge_", "test_manage", "Purge.*", true},
+    {"usage_", "test_manage", "UsageHistory.*", true},
     {"qos_cap_per_client", "test_qos", "Qos.weights_nest*", true},
     {"qos_node_trusts_clients", "test_qos", "Enforcement.more_requests*", true},
     {"qos_node_blocks_recall", "test_qos", "Enforcement.writes*", true},

@@ -91,6 +91,8 @@ CASES = [
     act("changes", "theirs --consumer reader --since now", "changes set-consumer"),
     read("changes", "theirs --consumer reader"), act("changes", "theirs --delete-consumer reader"),
     act("changes", "default --consumer new", "changes enable"),
+    read("chargeback"), read("purge", "/ --volume theirs --unused 60d"),
+    act("purge", "/ --volume theirs --unused 60d --delete --trust-atime"),
     act("trash restore", "-r / --volume theirs"), act("trash empty", "--volume theirs"),
     act("quota set", "--volume theirs --inodes 999"), act("quota clear", "--volume theirs"),
     act("qos set", "--volume theirs --max-ops 9999"), act("qos clear", "--tenant rival"),

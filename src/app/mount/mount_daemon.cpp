@@ -20,6 +20,7 @@
 #include "data/disk_cache.h"
 #include "manage/core/cluster_access.h"
 #include "manage/core/enrolment.h"
+#include "manage/core/unrecorded_reads.h"
 #include "manage/local/mount_socket.h"
 #include "manage/local/mount_table.h"
 #include "runtime/isolated_file.h"
@@ -259,6 +260,10 @@ void report_mount_activity(Mount& mount) {
       {env, mount.client->rpc(), mount.client->router(), settings_of(mount).files.client_name,
        mount.options.volume, [&mount] { return mount.client->files().lease_stats().recalls; },
        [&mount] { return mount.client->files().lease_stats().last_recalled; }, job_of_thread}));
+  if (mount.options.access_times == client::AccessTimes::none || !mount.options.passthrough.directory.empty())
+    mount.activity_reports->spawn(
+        report_unrecorded_reads(&env, &mount.client->router(),
+                                {mount.client->files().volume().id, settings_of(mount).files.client_name}));
 }
 
 void create_fuse_session(Mount& mount, int device) {

@@ -9,6 +9,7 @@
 #include "events/notifier.h"
 #include "events/recorder.h"
 #include "feed/webhook.h"
+#include "manage/core/usage_meter.h"
 #include "manage/local/own_thread.h"
 #include "manage/reports/event_report.h"
 #include "manage/reports/status_alerts.h"
@@ -105,8 +106,8 @@ runtime::Task<void> serve_events(node::Node& node, const AlertOptions& options) 
   };
   const auto webhook = start_notifier(events::Channel::webhook, options.webhook, post_events);
   const auto command = start_notifier(events::Channel::command, options.command, mail_events);
-  runtime::Event never(env.executor());
-  co_await never.wait();
+  co_await record_usage_periodically({env, node.rpc(), *router},
+                                     [&node] { return node.service().leads(events::kEventsShard); });
 }
 
 }  // namespace claudefs::app

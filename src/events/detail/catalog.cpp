@@ -4,6 +4,7 @@
 
 #include "base/mutant.h"
 #include "events/detail/rows.h"
+#include "events/usage.h"
 #include "meta/ops/propose_if_known.h"
 
 namespace claudefs::events {
@@ -200,6 +201,7 @@ void register_events(meta::OperationTable& table) {
   table.query<ReadEvents>(read_event_page);
   table.query<ReadChannel>(read_channel);
   table.query<ReadSamples>(read_samples);
+  register_usage_history(table);
 }
 
 }  // namespace claudefs::events

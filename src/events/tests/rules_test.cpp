@@ -6,6 +6,7 @@
 #include "events/detail/alert_limits.h"
 #include "events/detail/node_events.h"
 #include "events/detail/rows.h"
+#include "events/usage.h"
 #include "wire/tests/golden.h"
 
 namespace claudefs::events {
@@ -107,6 +108,8 @@ TEST(Golden, Events) {
   lines.check<SilencesRow>("SilencesRow");
   lines.check<SampleRow>("SampleRow");
   lines.check<ChannelState>("ChannelState");
+  lines.check<RecordUsage>("RecordUsage");
+  lines.check_with_reply<ReadUsage>("ReadUsage");
   lines.check_with_reply<ReadEventState>("ReadEventState");
   lines.check_with_reply<RecordEvents>("RecordEvents");
   lines.check_with_reply<ReadEvents>("ReadEvents");

@@ -122,6 +122,20 @@ runtime::Task<Result<u32>> find_owner(runtime::Env& env, OwnerKind kind, std::st
                  fmt::format("this machine knows no {} '{}': check the name, or give the ID", what, name));
 }
 
+Result<u32> look_up_owner(OwnerKind kind, const std::string& name_or_id) {
+  if (const std::optional<u32> id = parse_owner_id(name_or_id)) return *id;
+  std::string space(kOwnerEntryBytes, '\0');
+  if (const std::optional<u32> id = id_of_owner(kind, name_or_id, space)) return *id;
+  const bool is_user = kind == OwnerKind::user;
+  return fail(Errc::not_found, fmt::format("this machine has no {} {}: give a {}", is_user ? "user" : "group",
+                                           name_or_id, is_user ? "uid" : "gid"));
+}
+
+std::string owner_name(OwnerKind kind, u32 id) {
+  std::string space(kOwnerEntryBytes, '\0');
+  return name_of_owner({kind, id}, space);
+}
+
 runtime::Task<void> add_owner_names(runtime::Env& env, nlohmann::json& value) {
   KnownOwners& known = KnownOwners::of_process();
   OwnerPlaces places;

@@ -9,6 +9,8 @@ void add_status_operations(Table& table);
 void add_load_operations(Table& table);
 void add_event_operations(Table& table);
 void add_search_operations(Table& table);
+void add_purge_operations(Table& table);
+void add_chargeback_operations(Table& table);
 void add_cluster_operations(Table& table);
 void add_data_path_operations(Table& table);
 void add_node_operations(Table& table);

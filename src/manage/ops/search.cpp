@@ -1,5 +1,4 @@
 // Queries on a volume's index. docs/search.md
-#include <pwd.h>
 #include <unistd.h>
 
 #include <fmt/format.h>
@@ -10,6 +9,7 @@
 #include "manage/core/cluster_access.h"
 #include "manage/local/mount_socket.h"
 #include "manage/local/mounted_path.h"
+#include "manage/local/owner_names.h"
 #include "manage/local/process.h"
 #include "manage/operation.h"
 #include "manage/reports/search_output.h"
@@ -22,7 +22,7 @@ using search::QueryKind;
 
 struct SearchFlags {
   std::string cluster = kClusterFile;
-  std::string volume, path, user, report;
+  std::string volume, path, user, group, report;
   search::Query query;
   bool json = false, csv = false, print0 = false;
 };
@@ -109,20 +109,16 @@ Result<void> complete_query(SearchFlags& flags) {
   search::Query& query = flags.query;
   if (flags.report == "all" && (flags.json || flags.csv))
     return fail(Errc::invalid_argument,
-                "--json and --csv print one report: name users, directories, stale or growth");
+                "--json and --csv print one report: name users, groups, directories, stale or growth");
   if (const auto kind = std::ranges::find(search::kQueryKinds, flags.report);
       kind != search::kQueryKinds.end())
     query.kind = static_cast<QueryKind>(kind - search::kQueryKinds.begin());
-
-  if (flags.user.empty()) return {};
-  if (const Result<u64> uid = web::parse_number("", flags.user, UINT32_MAX)) {
-    query.uid = static_cast<u32>(*uid);
-    return {};
+  if (!flags.user.empty()) {
+    TRY_ASSIGN(query.uid, look_up_owner(OwnerKind::user, flags.user));
   }
-  const passwd* const user = ::getpwnam(flags.user.c_str());
-  if (user == nullptr)
-    return fail(Errc::not_found, fmt::format("this machine has no user {}: give a uid", flags.user));
-  query.uid = user->pw_uid;
+  if (!flags.group.empty()) {
+    TRY_ASSIGN(query.gid, look_up_owner(OwnerKind::group, flags.group));
+  }
   return {};
 }
 
@@ -136,6 +132,7 @@ Result<void> run_search(SearchFlags flags) {
                   : flags.print0                        ? paths0
                   : flags.query.kind == QueryKind::find ? paths
                                                         : table;
+  if (flags.query.gid) flags.query.kind = QueryKind::find_in_group;
   std::optional<MountedPath> mounted;
   if (flags.volume.empty()) {
     TRY_ASSIGN(mounted, PathLocator().locate(flags.path));
@@ -182,6 +179,7 @@ Result<void> search_here(Console& console, const Call& call) {
                      .volume = text_of(call, "volume"),
                      .path = text_of(call, "path"),
                      .user = text_of(call, "user"),
+                     .group = text_of(call, "group"),
                      .report = text_of(call, "report"),
                      .query = std::move(query),
                      .json = console.json,
@@ -209,10 +207,11 @@ Result<void> take_parameter(http::Fields& fields, const char* name, u64 max, Num
 Result<search::Query> search_query_of(http::Fields fields) {
   const auto kind = std::ranges::find(search::kQueryKinds, fields["kind"]);
   if (kind == search::kQueryKinds.end())
-    return fail(Errc::invalid_argument, "kind is one of sql, find, du, users, directories, stale and growth");
+    return fail(Errc::invalid_argument,
+                "kind is one of sql, find, du, users, groups, directories, stale and growth");
   search::Query query{static_cast<search::QueryKind>(kind - search::kQueryKinds.begin()), fields["sql"],
                       fields["path"], fields["name"], fields["type"]};
-  for (const char* filter : {"name", "type", "uid", "min_size"})
+  for (const char* filter : {"name", "type", "uid", "gid", "min_size"})
     if (query.kind != search::QueryKind::find && !fields[filter].empty())
       return fail(Errc::invalid_argument, std::string(filter) + " applies only to kind=find");
   if (const std::string& fresh = fields["fresh"]; !fresh.empty() && fresh != "true" && fresh != "false")
@@ -220,6 +219,8 @@ Result<search::Query> search_query_of(http::Fields fields) {
   query.fresh = fields["fresh"] == "true";
   query.limit = 100;
   TRY(take_parameter(fields, "uid", UINT32_MAX, query.uid));
+  TRY(take_parameter(fields, "gid", UINT32_MAX, query.gid));
+  if (query.gid) query.kind = search::QueryKind::find_in_group;
   TRY(take_parameter(fields, "min_size", INT64_MAX, query.min_size));
   TRY(take_parameter(fields, "days", 100'000, query.days));
   TRY(take_parameter(fields, "depth", 100'000, query.depth));
@@ -278,26 +279,28 @@ void add_search_operations(Table& table) {
                      arg::text("path", "a mount of the volume; default: this directory")} +
            search_options("0"),
        .local = search_here<QueryKind::sql>});
-  table.add(
-      {.command = "find",
-       .summary = "find files by name, owner, size or age, from the index",
-       .access = reads,
-       .arguments = Arguments{path, name, type, arg::text("--user", "the owner's name or uid"),
-                              arg::size("--min-size", "such as 10GiB"), days("not modified for so many days"),
-                              arg::flag("--print0", "exact paths, each ended by NUL, for xargs -0")
-                                  .excludes("--json|--csv")} +
-                    search_options("0"),
-       .local = search_here<QueryKind::find>});
+  table.add({.command = "find",
+             .summary = "find files by name, owner, group, size or age, from the index",
+             .access = reads,
+             .arguments = Arguments{path, name, type, arg::text("--user", "the owner's name or uid"),
+                                    arg::text("--group", "the group's name or gid"),
+                                    arg::size("--min-size", "such as 10GiB"),
+                                    days("mtime is so many days old; ignores reads, and when a file was "
+                                         "unpacked or moved: see `purge`"),
+                                    arg::flag("--print0", "exact paths, each ended by NUL, for xargs -0")
+                                        .excludes("--json|--csv")} +
+                          search_options("0"),
+             .local = search_here<QueryKind::find>});
   table.add({.command = "du",
              .summary = "show the sizes of directory trees, from the index",
              .access = reads,
              .arguments = Arguments{path, depth} + search_options("0"),
              .local = search_here<QueryKind::du>});
   table.add({.command = "report",
-             .summary = "show the largest users and directories, stale data and growth",
+             .summary = "show the largest users, groups and directories, stale data and growth",
              .access = reads,
              .arguments = Arguments{arg::text("report", "which one")
-                                        .one_of("all|users|directories|stale|growth")
+                                        .one_of("all|users|groups|directories|stale|growth")
                                         .by_default("all"),
                                     path, days("stale: unused for so long (180); growth: the period (30)")} +
                           search_options("10"),
@@ -306,13 +309,15 @@ void add_search_operations(Table& table) {
       {.route = {"GET /volumes/{volume}/search", "search", "SearchResult"},
        .summary = "query the volume's index",
        .access = reads,
-       .arguments =
-           {arg::text("kind", "of the query").one_of("sql|find|du|users|directories|stale|growth").required(),
-            arg::text("sql", "one SELECT"), arg::text("path", "a directory"), name, type,
-            arg::number("uid", "the owner, for find"), arg::number("min_size", "for find").in("bytes"),
-            days("a minimum age, or the period of growth"), depth,
-            arg::number("limit", "at most so many rows").within(0, kMaxSearchRows).by_default("100"),
-            arg::flag("fresh", "wait for all committed changes")},
+       .arguments = {arg::text("kind", "of the query")
+                         .one_of("sql|find|du|users|groups|directories|stale|growth")
+                         .required(),
+                     arg::text("sql", "one SELECT"), arg::text("path", "a directory"), name, type,
+                     arg::number("uid", "the owner, for find"), arg::number("gid", "the group, for find"),
+                     arg::number("min_size", "for find").in("bytes"),
+                     days("a minimum age, or the period of growth"), depth,
+                     arg::number("limit", "at most so many rows").within(0, kMaxSearchRows).by_default("100"),
+                     arg::flag("fresh", "wait for all committed changes")},
        .run = get_search});
 }
 

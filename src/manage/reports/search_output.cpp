@@ -1,10 +1,9 @@
 #include "manage/reports/search_output.h"
 
-#include <pwd.h>
-
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "manage/local/owner_names.h"
 #include "manage/reports/json_text.h"
 #include "manage/reports/text.h"
 
@@ -18,8 +17,10 @@ std::string readable_cell(const Column& column, const std::string& cell) {
   const u64 number = std::strtoull(cell.c_str() + (is_negative ? 1 : 0), nullptr, 10);
   if (column.name == "size" || column.name == "allocated")
     return (is_negative ? "-" : "") + format_size(number);
-  const passwd* const user = column.name == "uid" ? ::getpwuid(static_cast<uid_t>(number)) : nullptr;
-  return user == nullptr ? cell : fmt::format("{} ({})", cell, user->pw_name);
+  if (column.name != "uid" && column.name != "gid") return cell;
+  const std::string name =
+      owner_name(column.name == "uid" ? OwnerKind::user : OwnerKind::group, static_cast<u32>(number));
+  return name.empty() ? cell : fmt::format("{} ({})", cell, name);
 }
 
 // Backslashes stay, because cells already spell the bytes that are not UTF-8 as \xNN.

@@ -7,6 +7,7 @@
 #include "meta/level.h"
 #include "meta/ops/prepared_steps.h"
 #include "meta/replay.h"
+#include "meta/session_volume.h"
 
 namespace claudefs::meta {
 namespace {
@@ -52,9 +53,16 @@ std::optional<SuspensionRecord> load_suspension(const ReadContext& context, Sess
   return context.load<SuspensionRecord>(suspension_key(session));
 }
 
-Hlc last_suspension(const ReadContext& context) {
+bool has_courtesy_locks(const ReadContext& context, InodeId file) {
+  return context.get(courtesy_locks_key(file)).has_value();
+}
+
+Hlc last_suspension(const ReadContext& context) { return last_suspension_in(context, VolumeId{}); }
+
+Hlc last_suspension_in(const ReadContext& context, VolumeId volume) {
   Hlc last{};
-  context.scan(suspensions_key(), suspensions_key(), [&](std::string_view, std::string_view value) {
+  context.scan(suspensions_key(), suspensions_key(), [&](std::string_view key, std::string_view value) {
+    if (volume != VolumeId{} && volume_of(SessionId{number_in(key, 2)}) != volume) return true;
     const Result<SuspensionRecord> record = wire::decode<SuspensionRecord>(as_bytes(value));
     CFS_CHECK(record.has_value());
     last = std::max(last, record->since);

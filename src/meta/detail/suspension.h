@@ -21,7 +21,9 @@ struct LastLockRecord {
 };
 
 std::optional<SuspensionRecord> load_suspension(const ReadContext& context, SessionId session);
-Hlc last_suspension(const ReadContext& context);  // 0: no session is suspended
+Hlc last_suspension(const ReadContext& context);                      // 0: no session is suspended
+Hlc last_suspension_in(const ReadContext& context, VolumeId volume);  // volume 0: any
+bool has_courtesy_locks(const ReadContext& context, InodeId file);
 
 // Copies the session's locks to courtesy locks, which block nobody. Call it before the session is fenced.
 void begin_suspension(ApplyContext& context, SessionId session);

@@ -2,12 +2,14 @@
 
 #include "meta/data_path.h"
 #include "meta/detail/keys.h"
+#include "meta/detail/last_use.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/records.h"
 #include "meta/detail/volumes.h"
 #include "meta/exports.h"
 #include "meta/nodes.h"
 #include "meta/operation_table.h"
+#include "meta/renamed_at.h"
 
 namespace claudefs::meta {
 namespace {
@@ -15,6 +17,7 @@ namespace {
 constexpr i64 kNewFor = 3600;  // seconds
 
 void raise_level(ApplyContext& context, u32 level) {
+  if (level >= kRenamedAtLevel && level_of(context) < kRenamedAtLevel) note_renames_stamped(context);
   if (level > level_of(context)) context.store(level_key(), NumberRecord{level});
 }
 

@@ -19,6 +19,7 @@
 #include "meta/tier.h"
 #include "meta/timed_write.h"
 #include "meta/trash.h"
+#include "meta/unused_files.h"
 #include "meta/volumes.h"
 
 namespace claudefs::meta {
@@ -74,6 +75,12 @@ Result<void> check_snapshot_volume(const Rights& rights, const cluster::ShardReq
 Result<void> check_queue_read(const Rights& rights, const cluster::ShardRequest& request) {
   TRY_ASSIGN(const ReadQueue op, wire::decode<ReadQueue>(request.body));
   if (op.after == ReadQueue::kAfterAll && rights.may_mount(op.volume)) return {};
+  return fail(not_for(rights));
+}
+
+Result<void> check_unrecorded_reads(const Rights& rights, const cluster::ShardRequest& request) {
+  TRY_ASSIGN(const NoteUnrecordedReads op, wire::decode<NoteUnrecordedReads>(request.body));
+  if (rights.may_mount(op.volume)) return {};
   return fail(not_for(rights));
 }
 
@@ -138,6 +145,7 @@ Result<void> check_rights(const net::Subject& from, const OperationTable& table,
     return fail(Errc::read_only, fmt::format("client {} may only read", rights.name));
   if (request.kind == OpenSession::kKind) return open_within(rights, request);
   if (request.kind == ReadQueue::kKind) return check_queue_read(rights, request);
+  if (request.kind == NoteUnrecordedReads::kKind) return check_unrecorded_reads(rights, request);
   if (request.kind == RestoreQuota::kKind) return confine_quota_restore(rights, request);
   if (request.kind == ListVolumes::kKind && !rights.volumes.empty())
     return fail(Errc::access_denied,

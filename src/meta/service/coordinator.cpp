@@ -70,6 +70,7 @@ runtime::Task<Result<Buffer>> Coordinator::run(ShardId shard, cluster::RequestId
     prepared = co_await prepare_moves(&txn, &work, std::move(moved)).result();
   }
   if (prepared) prepared = co_await prepare_all(txn, std::move(remote)).result();
+  if (prepared && work.confirm) prepared = work.confirm();
   if (prepared) decide.reply = work.answer(txn.after);
   if (work.event && service_.machine(shard)->may_have_feed() && !CFS_MUTANT(feed_misses_transactions))
     txn.events[0] = {*work.event};

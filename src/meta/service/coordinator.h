@@ -19,6 +19,8 @@ class Coordinator {
     std::vector<std::pair<InodeId, InodeId>> moves;
     std::function<Buffer(const After&)> answer;
     std::optional<FeedEvent> event = {};
+    // Runs when all is prepared. An error aborts; otherwise the decision is proposed without a suspension.
+    std::function<Result<void>()> confirm = {};
   };
   template <class Reply>
   static Work work_of(Plan<Reply> plan) {

@@ -253,7 +253,8 @@ void LeaseKeeper::start_recall(const LedPtr& led, InodeId inode, SessionId holde
                                bool by_servers) {
   if (led->table.is_recalled(inode, holder)) return;  // if that one is weaker, admit() starts this one later
   led->table.begin_recall(inode, holder);
-  scope_.spawn(recall(led, inode, holder, keep_read, by_servers));
+  scope_.spawn(holder == kPurgeSession ? recall_watch(&env_.executor(), led, inode)
+                                       : recall(led, inode, holder, keep_read, by_servers));
 }
 
 void LeaseKeeper::end_buffering(const LedPtr& led, SessionId session, const std::vector<InodeId>& inodes) {

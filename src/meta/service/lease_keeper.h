@@ -12,6 +12,7 @@
 #include "meta/service/growth_limit.h"
 #include "meta/service/lease_table.h"
 #include "meta/service/lock_waits.h"
+#include "meta/service/purge_watch.h"
 #include "meta/shard_service.h"
 #include "meta/shared_directory.h"
 #include "meta/snapshots.h"
@@ -61,6 +62,7 @@ struct LedShard {
   std::map<InodeId, runtime::Instant> contended;  // directories that get no read leases until then
   std::map<LeaseSweep::Key, LeaseSweep> sweeps;
   ContestedDirectories contested;
+  PurgeWatches purge;
   std::multiset<InodeId> changing_entries;  // a directory for each change of an entry that is under way
   GrowthLimit growth;                       // while it is full, nobody gets a lease to buffer changes under
 };

@@ -95,6 +95,7 @@ runtime::Task<void> LeaseKeeper::watch_sessions() {
     last = now;
     for (const auto& [shard, led] : led_) {
       recall_idle_ranges(led);
+      end_abandoned_watches(*led, now);
       led->contested.forget_idle(now);
       std::erase_if(led->sweeps, [now](const auto& sweep) { return sweep.second.until < now; });
     }

@@ -67,6 +67,7 @@ class Service final : public ShardService, public CacheCounterTable {
   std::vector<NodeId> lagging(ShardId shard) const override;
   runtime::Task<Result<void>> checkpoint() override;
   runtime::Task<void> stop() override;
+  LeaseKeeper& leases() { return leases_; }
 
  private:
   struct InFlight;

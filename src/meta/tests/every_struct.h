@@ -58,6 +58,7 @@
 #include "meta/tier.h"
 #include "meta/tier_policy.h"
 #include "meta/timed_write.h"
+#include "meta/unused_files.h"
 #include "meta/volume_policies.h"
 #include "meta/volumes.h"
 #include "meta/xattr_limit.h"
@@ -104,6 +105,7 @@
   X(SetMetadataReplicas) X(SetDataPath) \
   X(MakeToken) X(UseToken) X(ListClients) X(RevokeClient) X(RequireTls) X(AskSessions) X(SetTier) X(SwitchTier) X(SetTierPrices) X(FindTier) X(OpenTier) X(SetExport) X(RemoveExport) X(ListExports) X(MeetGateways) X(AskForAddresses) X(ListAddresses) X(NoteAddressUsers) X(ListAddressUsers) \
   X(Tick) X(NoteCopies) X(FindCopies) X(KeepCopies) X(BeginRestore) X(PutRows) X(EndRestore) X(SetLevel) X(TellLevel) X(FinishUpgrade) X(ApplySteps) X(PrepareSteps) X(CommitSteps) X(SpanningStep) X(StepShare) X(MoveDirectory) X(FindParent) X(GrantInodes) \
+  X(PurgeFiles) X(InspectDirectory) X(NoteUnrecordedReads) X(FindUnrecordedReads) \
   X(SetCachePolicy) X(ReadCachePolicies) X(PutFiles) X(FindFiles) X(TellCachePolicy) X(CountCachedName) \
   X(ReadCacheUsage) X(CacheUsageChanged) X(TrimCache) X(EvictFiles) X(EvictName) \
   X(SetTierPolicy) X(ReadTierPolicies) X(TellTierPolicy) X(SetRedundancy) X(ReadRedundancy) X(TellRedundancy) X(WantChunks) X(ListQuota) X(RecountQuota) X(SetQuota) \

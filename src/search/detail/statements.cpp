@@ -40,9 +40,21 @@ Result<std::string> find_statement(const Query& query) {
   }
   if (!query.type.empty()) sql += " AND type = " + sql_text(query.type);
   if (query.uid) sql += fmt::format(" AND uid = {}", *query.uid);
+  if (query.gid) sql += fmt::format(" AND gid = {}", *query.gid);
   if (query.min_size) sql += fmt::format(" AND size >= {}", *query.min_size);
   if (query.days) sql += " AND mtime < " + days_ago(*query.days);
   return sql;
+}
+
+// The index's times are never later than the files', so this misses none. The S3 gateway expires its own
+// files: versions, and parts of uploads.
+std::string unused_statement(const Query& query) {
+  return fmt::format(R"(
+    SELECT inode, parent, links, path_bytes FROM files
+    WHERE type = 'file' AND greatest(atime, mtime, ctime) < make_timestamp(epoch_us(now()) - {}::BIGINT * 1000000)
+      AND parent IN (SELECT inode FROM subtree WHERE NOT contains(path || '/', '/.claudefs-s3/')) {})",
+                     std::min<u64>(query.unused_seconds, UINT32_MAX),
+                     query.uid ? fmt::format("AND uid = {}", *query.uid) : "");
 }
 
 // Each directory's own sums count for all its ancestors between the two levels.
@@ -117,6 +129,12 @@ Result<std::string> statement_for(const Query& query) {
                                        sql_blob(top + static_cast<char>('/' + 1)), each_inode_once("below"));
   const auto level = static_cast<u64>(std::ranges::count(top, '/')) + 1;
   switch (query.kind) {
+    case QueryKind::find_in_group:
+      if (!query.gid)
+        return fail(
+            Errc::unsupported,
+            "the mount's release cannot search by group: run `claudefs mount --replace`, or give --volume");
+      [[fallthrough]];
     case QueryKind::find: {
       TRY_ASSIGN(const std::string select, find_statement(query));
       return with + select;
@@ -125,6 +143,10 @@ Result<std::string> statement_for(const Query& query) {
       return with + du_statement(level, level + query.depth);
     case QueryKind::users:
       return with + fmt::format("SELECT uid, {} FROM counted GROUP BY uid ORDER BY 4 DESC, uid", kSums);
+    case QueryKind::groups:
+      return with + fmt::format("SELECT gid, {} FROM counted GROUP BY gid ORDER BY 4 DESC, gid", kSums);
+    case QueryKind::unused:
+      return with + unused_statement(query);
     case QueryKind::directories:
       return with + by_directory("true");
     case QueryKind::stale:
