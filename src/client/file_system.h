@@ -36,6 +36,7 @@ class Links;
 namespace claudefs::client {
 
 class Lending;
+class LockHost;
 class RecordStore;
 class State;
 struct NameWatch;
@@ -295,6 +296,7 @@ class FileSystem {
   Task<Result<void>> unlock(HandleId handle, Lock lock);
   // Releases all fcntl locks of the owner on this file, as a close does.
   Task<Result<void>> unlock_all(HandleId handle, u64 owner);
+  void set_lock_host(LockHost* host);  // may be null
 
   // Sets the kernel whose caches the leases keep right. Without one, nothing may be cached longer than the
   // options say.

@@ -96,6 +96,7 @@ runtime::Task<void> Workload::one(Lane lane, u32 index) {
   Random random(plan_.seed, "operation", (u64{lane.client->number} << 40) | (u64{lane.number} << 32) | index);
   const u64 kind = random.between(0, 99);
   Client* client = lane.client;
+  if (plan_.lock_crowd) co_return co_await hold_lock(client, &random);
   if (plan_.volumes) {
     Random apart(plan_.seed, "volume", (u64{client->number} << 40) | (u64{lane.number} << 32) | index);
     if (apart.chance(50'000)) co_return co_await use_volume(client, &apart);

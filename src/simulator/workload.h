@@ -157,6 +157,7 @@ class Workload {
 
   // Locks.
   Task<void> hold_lock(Client* client, Random* random);
+  Task<void> watch_wait(Client* client, client::HandleId handle, u64 number, bool flock);
   void lost(Process by);
   void note_lost_sessions(const Client& client);
 

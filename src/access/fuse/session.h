@@ -78,6 +78,8 @@ struct SessionOptions {
   std::function<std::vector<u32>(u32 pid)> groups_of;
   // Returns nothing for a thread that cannot be seen. Must be quick. May be empty.
   std::function<std::optional<ThreadIdentity>(u32 thread)> identity_of;
+  // Names the Slurm job or pod of a thread, or returns "". May block, or be empty.
+  std::function<std::string(u32 thread)> job_of;
   // Whom this client may speak for; others are nobody to it. Empty: everybody. Any reactor may call it.
   std::function<bool(u32 uid)> speaks_for;
   runtime::Duration groups_valid{1'000'000'000};

@@ -221,6 +221,7 @@ void connect_session_options(Mount& mount) {
   session.kernel_checks_permissions = mount.options.mount.default_permissions;
   session.groups_of = groups_of_thread;
   session.identity_of = identity_of_thread;
+  session.job_of = job_of_thread;
   session.is_being_killed = [](u32 thread) { return is_ending(thread).value_or(false); };
   session.system_call_of = system_call_of;
   session.walk_to = [&mount](std::vector<std::string> names) {

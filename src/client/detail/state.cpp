@@ -1,6 +1,7 @@
 #include "client/detail/state.h"
 
 #include "base/log.h"
+#include "client/detail/files/lock_callbacks.h"
 
 namespace claudefs::client {
 
@@ -31,7 +32,9 @@ State::State(FileSystem::Parts parts, Options given)
       gate(env, parts.router, nullptr),
       prefetch(common, scans, session, leases, files, held, reader, listings, names, gate),
       write_back(common, session, files, leases, leaders, kernel, write_leases, held, allowances),
-      lease_session(common, parts.rpc, parts.pushes, session, leases, lease_clock, leaders, files, inherited),
+      lock_waiters(common, parts.pushes, session),
+      lease_session(common, parts.rpc, parts.pushes, session, leases, lease_clock, leaders, files, inherited,
+                    lock_waiters),
       recalls(common, parts.pushes, session, leases, lease_clock, kernel, files, purge_guard, write_leases,
               write_back, held, promises, inherited),
       replayer(
@@ -47,6 +50,7 @@ State::State(FileSystem::Parts parts, Options given)
       scope(env.executor()) {
   if (parts.pushes == nullptr) return;
   gate.listen(*parts.pushes);
+  add_lock_callbacks(*this, *parts.pushes);
   parts.pushes->add(meta::WriteThrough::kMethod, std::bind_front(&State::on_write_through, this));
 }
 

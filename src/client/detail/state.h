@@ -76,6 +76,8 @@ class State {
   qos::Gate gate;
   Prefetcher prefetch;
   WriteBack write_back;
+  LockWaiters lock_waiters;
+  LockHost* lock_host = nullptr;
   LeaseSession lease_session;
   Recalls recalls;
   Replayer replayer;

@@ -1,7 +1,8 @@
-// Locks over all clients: docs/architecture/leases.md.
+// Locks over all clients: docs/architecture/locks.md.
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "client/detail/files/lock_callbacks.h"
 #include "client/detail/state.h"
 #include "meta/nfs_locks.h"
 
@@ -9,7 +10,7 @@ namespace claudefs::client {
 namespace {
 
 using namespace std::chrono_literals;
-constexpr runtime::Duration kTryAgain = 1s;        // if nobody says that the lock is free
+constexpr runtime::Duration kTryAgain = 1s;        // for a waiter that polls
 constexpr runtime::Duration kLookAtCancel = 50ms;  // a signal ends a wait within that
 
 constexpr runtime::Duration kReclaimAgain = 500ms;
@@ -17,24 +18,23 @@ constexpr runtime::Duration kReclaimAgain = 500ms;
 constexpr runtime::Duration kSessionOver = meta::kSessionSilent + 2s;
 constexpr runtime::Duration kMetForgotten = 1min;
 
-enum class Asks : u8 { once, waits, reclaims };
+enum class Asks : u8 { once, locally, waits, reclaims };
 
 // Returns the locks that are in the way. If there are none, the lock is held now.
-Task<Result<std::vector<meta::FileLock>>> try_lock(State& state, HandleId handle, Lock lock, Asks asks) {
+Task<Result<meta::QueuedLockReply>> try_lock(State& state, HandleId handle, Lock lock, Asks asks) {
   Handle* found = co_await state.files.find_usable_handle(handle);
   const FilePtr file = found->file;
   state.files.note_lock(*file);
   state.note_name(*file);
   // Linux does not wait for the answer to a close: the next program's request for the lock may come while the
-  // closed handle still holds it.
-  while (file->locks.releasing != 0 && !CFS_MUTANT(client_lock_overtakes_close))
-    co_await file->locks.released.wait();
+  // closed handle still holds it. The release wakes a waiter anyway.
+  if (asks != Asks::waits) (void)co_await finish_closes(&state, file);
   // Others may have locked it for reading without a word. They tell when the promise is taken back.
   std::optional<Promises::Change> alone;
   if (lock.exclusive) alone.emplace(co_await state.promises.change(file->id()));
   // If the program was killed during that wait, its handle is closed, and nobody would release the lock.
   found = co_await state.files.find_usable_handle(handle);
-  meta::SetLock set;
+  meta::SetQueuedLock set;
   set.inode = file->id();
   set.waits = asks == Asks::waits;
   set.reclaim = asks == Asks::reclaims;
@@ -44,8 +44,9 @@ Task<Result<std::vector<meta::FileLock>>> try_lock(State& state, HandleId handle
   // Note the owner before the request: a lock whose answer is lost must be released too.
   note_lock_owner(handle, *found, lock.owner, lock.flock);
   state.recorder.handle_changed(handle);
-  const StoreAgain checked{.precondition = state.files.may_change(handle)};
-  meta::SetLockReply reply =
+  const StoreAgain checked{.precondition = state.files.may_change(handle),
+                           .only_local = asks == Asks::locally};
+  meta::QueuedLockReply reply =
       co_await state.session.command(file->id().shard(), std::move(set), false, checked);
   if (state.session.id() != session && !state.session.replays())
     co_return fail(Errc::io_error, "the session expired while the lock was taken");
@@ -54,8 +55,11 @@ Task<Result<std::vector<meta::FileLock>>> try_lock(State& state, HandleId handle
     co_await release_lock(&state.session, file, lock.owner, lock.flock);
     co_return fail(Errc::stale, "the file was closed while the lock was taken");
   }
-  if (reply.in_the_way.empty()) file->locks.taken = true;
-  co_return std::move(reply.in_the_way);
+  if (reply.in_the_way.empty()) {
+    file->locks.taken = true;
+    note_lock_grant(state.files.handles().at(handle), lock, state.env.now());
+  }
+  co_return reply;
 }
 
 Task<Result<bool>> tell_waiting(State& state, u64 owner, std::vector<meta::LockOwner> holders) {
@@ -72,16 +76,35 @@ std::vector<meta::LockOwner> owners_of(const std::vector<meta::FileLock>& locks)
   return out;
 }
 
-// Waits until a lock was released since `seen` was read, or until `time` is over. Returns true if the wait
-// was cancelled.
-Task<bool> pause(State& state, runtime::Duration time, LockWait& wait, u64 seen) {
-  const runtime::Instant until = state.env.now() + time;
-  if (CFS_MUTANT(client_misses_released_lock)) seen = state.lease_session.locks_released();
-  while (!wait.cancelled() && state.env.now() < until && state.lease_session.locks_released() == seen) {
-    const runtime::Instant next = std::min(until, state.env.now() + kLookAtCancel);
-    (void)co_await state.lease_session.lock_released().wait_until(next);
-  }
+// Waits until it is the waiter's turn, or until `until`. Returns true if the wait was cancelled.
+Task<bool> await_turn(State& state, HandleId handle, LockWaiters::WaiterPtr waiter, runtime::Instant until,
+                      LockWait& wait) {
+  if (CFS_MUTANT(client_misses_released_lock)) waiter->is_woken = false;
+  while (!wait.cancelled() && !waiter->is_woken && state.env.now() < until &&
+         state.files.find_usable_handle(handle) && !state.stopping.is_set())
+    (void)co_await waiter->changed.wait_until(std::min(until, state.env.now() + kLookAtCancel));
   co_return wait.cancelled();
+}
+
+Task<Result<LockOutcome>> wait_in_queue(State& state, HandleId handle, Lock lock,
+                                        LockWaiters::WaiterPtr waiter, LockWait& wait, bool* has_told) {
+  for (;;) {
+    waiter->is_woken = false;  // before the request: the turn may come while the reply is on its way
+    const meta::QueuedLockReply reply = co_await try_lock(state, handle, lock, Asks::waits);
+    if (reply.in_the_way.empty()) co_return LockOutcome::held;
+    if (state.stopping.is_set()) co_return fail(Errc::cancelled, "the mount is ending");
+    if (reply.ticket) state.lock_waiters.note_queued(*waiter, reply.ticket);
+    if (!lock.flock) {
+      *has_told = true;
+      const Result<bool> circle =
+          co_await tell_waiting(state, lock.owner, owners_of(reply.in_the_way)).result();
+      if (circle.value_or(false)) co_return LockOutcome::would_deadlock;
+    }
+    // The detection of deadlocks needs the present holders.
+    const bool polls = !reply.ticket || !lock.flock;
+    const runtime::Instant until = polls ? state.env.now() + kTryAgain : runtime::Instant::never();
+    if (co_await await_turn(state, handle, waiter, until, wait)) co_return LockOutcome::interrupted;
+  }
 }
 
 }  // namespace
@@ -89,6 +112,7 @@ Task<bool> pause(State& state, runtime::Duration time, LockWait& wait, u64 seen)
 Task<Result<std::optional<Lock>>> FileSystem::test_lock(HandleId handle, Lock lock) {
   State& state = *state_;
   const FilePtr file = co_await state.files.file_of(handle);
+  (void)co_await finish_closes(&state, file);
   meta::TestLock test;
   test.inode = file->id();
   test.lock = file_lock(state.session.id(), lock);
@@ -108,8 +132,7 @@ Task<Result<std::optional<Lock>>> FileSystem::test_lock(HandleId handle, Lock lo
 }
 
 Task<Result<bool>> FileSystem::set_lock(HandleId handle, Lock lock) {
-  const std::vector<meta::FileLock> others = co_await try_lock(*state_, handle, lock, Asks::once);
-  co_return others.empty();
+  co_return (co_await try_lock(*state_, handle, lock, Asks::once)).in_the_way.empty();
 }
 
 // Whoever is in the way may be the dead client that had the lock. That is waited for once, not for each lock.
@@ -119,7 +142,7 @@ Task<Result<bool>> FileSystem::reclaim_lock(HandleId handle, Lock lock) {
   for (;;) {
     auto tried = co_await try_lock(state, handle, lock, Asks::reclaims).result();
     if (!tried && tried.error().code == Errc::not_found) co_return false;
-    const std::vector<meta::FileLock> others = co_await std::move(tried);
+    const std::vector<meta::FileLock> others = (co_await std::move(tried)).in_the_way;
     if (others.empty()) co_return true;
     const runtime::Instant now = state.env.now();
     std::erase_if(state.met_in_reclaims, [&](const auto& met) { return now - met.second >= kMetForgotten; });
@@ -132,40 +155,26 @@ Task<Result<bool>> FileSystem::reclaim_lock(HandleId handle, Lock lock) {
   }
 }
 
+void FileSystem::set_lock_host(LockHost* host) { state_->lock_host = host; }
+
 void FileSystem::leave_locks() {
   for (auto& [number, handle] : state_->files.handles()) (void)take_lock_owners(number, handle);
 }
 
 Task<Result<LockOutcome>> FileSystem::wait_for_lock(HandleId handle, Lock lock, LockWait& wait) {
   State& state = *state_;
-  // Only the shard can tell a waiter when its turn comes. But most locks are free, and a client that holds
-  // the file grants those itself.
+  // Most locks are free, and a client that holds the file grants those itself.
   if (state.session.names() == NameSync::fast) {
-    const std::vector<meta::FileLock> others = co_await try_lock(state, handle, lock, Asks::once);
-    if (others.empty()) co_return LockOutcome::held;
+    const Result<meta::QueuedLockReply> local =
+        co_await try_lock(state, handle, lock, Asks::locally).result();
+    if (local && local->in_the_way.empty()) co_return LockOutcome::held;
+    if (!local && local.error().code != Errc::locked) co_return fail(local.error());
   }
-  const bool looks_for_circles = !lock.flock;
+  const FilePtr file = co_await state.files.file_of(handle);
+  const LockWaiters::WaiterPtr waiter = state.lock_waiters.begin(file->id(), lock);
   bool told = false;
-  Result<LockOutcome> outcome = LockOutcome::held;
-  for (;;) {
-    // Read this before you ask: the lock may be released while the answer is on its way.
-    const u64 seen = state.lease_session.locks_released();
-    const auto others = co_await try_lock(state, handle, lock, Asks::waits).result();
-    if (!others) outcome = fail(others.error());
-    if (!others || others->empty()) break;
-    if (looks_for_circles) {
-      told = true;
-      const Result<bool> answer = co_await tell_waiting(state, lock.owner, owners_of(*others)).result();
-      if (answer && *answer) {
-        outcome = LockOutcome::would_deadlock;
-        break;
-      }
-    }
-    if (co_await pause(state, kTryAgain, wait, seen)) {
-      outcome = LockOutcome::interrupted;
-      break;
-    }
-  }
+  Result<LockOutcome> outcome = co_await wait_in_queue(state, handle, lock, waiter, wait, &told).result();
+  state.lock_waiters.end(waiter, outcome && *outcome == LockOutcome::held);
   // Tell it before the caller goes on, which may take other locks now and does not wait any more.
   if (told) (void)co_await tell_waiting(state, lock.owner, {}).result();
   co_return outcome;
@@ -177,6 +186,7 @@ Task<Result<void>> FileSystem::unlock(HandleId handle, Lock lock) {
   meta::SetLock set;
   set.inode = file->id();
   set.unlock = true;
+  forget_lock_grants(*file, lock);
   set.lock = file_lock(state.session.id(), lock);
   co_await state.session.command(file->id().shard(), std::move(set));
   co_return Result<void>();
@@ -185,6 +195,8 @@ Task<Result<void>> FileSystem::unlock(HandleId handle, Lock lock) {
 Task<Result<void>> FileSystem::unlock_all(HandleId handle, u64 owner) {
   State& state = *state_;
   const FilePtr file = co_await state.files.file_of(handle);
+  const auto& owners = state.files.handles().at(handle).lock_owners;
+  if (owners.size() > owners.count({owner, false})) file->locks.closed.insert(handle);
   if (!file->locks.taken) co_return Result<void>();
   bool any = false;
   auto& through = file->locks.taken_through;

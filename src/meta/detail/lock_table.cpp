@@ -19,12 +19,6 @@ bool is_gateway_session(const ReadContext& context, SessionId session) {
   return record && record->leaves_locks;
 }
 
-// NFS has no flock: clients send it as a lock on all bytes.
-bool is_nfs_flock(const ReadContext& context, const FileLock& lock) {
-  return lock.start == 0 && lock.end == INT64_MAX && level_of(context) >= 3 &&
-         is_gateway_session(context, lock.session);
-}
-
 bool locks_cover(std::vector<FileLock> locks, const FileLock& wanted) {
   std::ranges::sort(locks, {}, &FileLock::start);
   u64 next = wanted.start;
@@ -48,6 +42,11 @@ std::vector<FileLock> locks_kept_for(const ReadContext& context, const LockTable
 }
 
 }  // namespace
+
+bool is_nfs_flock(const ReadContext& context, const FileLock& lock) {
+  return lock.start == 0 && lock.end == INT64_MAX && level_of(context) >= 3 &&
+         is_gateway_session(context, lock.session);
+}
 
 const NfsOwner* LockTable::find(LockOwner id) const {
   const auto at = std::ranges::lower_bound(owners, id, {}, &NfsOwner::id);

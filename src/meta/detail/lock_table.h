@@ -41,6 +41,8 @@ struct LockTable {
   bool admit_share(LockOwner id, u8 access, u8 deny);
 };
 
+// NFS has no flock: clients send it as a lock on all bytes.
+bool is_nfs_flock(const ReadContext& context, const FileLock& lock);
 LockTable load_lock_table(const ReadContext& context, InodeId inode);
 void store_lock_table(ApplyContext& context, std::string key, LockTable table);
 

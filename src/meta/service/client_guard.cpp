@@ -7,6 +7,7 @@
 #include "meta/allowance.h"
 #include "meta/get_files.h"
 #include "meta/lease_operations.h"
+#include "meta/lock_messages.h"
 #include "meta/nfs_locks.h"
 #include "meta/quota.h"
 #include "meta/removed_quotas.h"
@@ -143,7 +144,8 @@ Result<void> check_rights(const net::Subject& from, const OperationTable& table,
     return fail(Errc::access_denied,
                 fmt::format("client {} may not see which volumes there are", rights.name));
   // The data plane names content by its hash, and not by volumes.
-  if (use == ClientUse::open || request.kind >= kFirstDataKind) return {};
+  const bool is_of_data_plane = request.kind >= kFirstDataKind && request.kind != KeepLockPlaces::kKind;
+  if (use == ClientUse::open || is_of_data_plane) return {};
   const SessionId session = request.id.session;
   if (!rights.volumes.empty() && !rights.may_mount(volume_of(session)) &&
       !CFS_MUTANT(meta_client_leaves_volume))
@@ -181,10 +183,11 @@ void open_to_clients(OperationTable& table) {
   // NoteAccessed sets only times, and never back.
   table.open_to_clients(
       ClientUse::read,
-      {Lookup::kKind, GetAttributes::kKind, ReadDirectory::kKind, ReadFragments::kKind, GetExtents::kKind,
-       GetXattr::kKind, ListXattrs::kKind, HoldOpen::kKind, NoteAccessed::kKind, AttachSession::kKind,
-       FenceSession::kKind, ReclaimLeases::kKind, SetLock::kKind, TestLock::kKind, WaitForLock::kKind,
-       AcquireLease::kKind, QuotaState::kKind, GetFiles::kKind, CheckShare::kKind});
+      {Lookup::kKind,       GetAttributes::kKind, ReadDirectory::kKind, ReadFragments::kKind,
+       GetExtents::kKind,   GetXattr::kKind,      ListXattrs::kKind,    HoldOpen::kKind,
+       NoteAccessed::kKind, AttachSession::kKind, FenceSession::kKind,  ReclaimLeases::kKind,
+       SetLock::kKind,      TestLock::kKind,      WaitForLock::kKind,   AcquireLease::kKind,
+       QuotaState::kKind,   GetFiles::kKind,      CheckShare::kKind,    KeepLockPlaces::kKind});
   table.open_to_clients(
       ClientUse::change,
       {Create::kKind,          CreateUnnamed::kKind,   MakeDirectory::kKind, Unlink::kKind,

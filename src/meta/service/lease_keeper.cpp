@@ -100,6 +100,7 @@ void LeaseKeeper::end_leading(ShardId shard) {
   if (at == led_.end()) return;
   at->second->over = true;
   at->second->changed.notify_all();
+  at->second->lock_turns_changed.notify_all();
   led_.erase(at);
 }
 
@@ -308,7 +309,7 @@ bool LeaseKeeper::serves(u16 kind) {
          kind == AcquireFree::kKind || kind == ReclaimLeases::kKind || kind == SetLock::kKind ||
          kind == WaitForLock::kKind || kind == ResumeSession::kKind || kind == DetachSession::kKind ||
          kind == FlushClients::kKind || kind == ResumeClients::kKind || kind == AcquireRanges::kKind ||
-         kind == CommitShownTime::kKind;
+         kind == CommitShownTime::kKind || kind == KeepLockPlaces::kKind || kind == ListLocks::kKind;
 }
 
 runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
@@ -338,6 +339,10 @@ runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
       return resume_clients(std::move(request));
     case SetLock::kKind:
       return set_lock(std::move(request));
+    case KeepLockPlaces::kKind:
+      return keep_lock_places(std::move(request));
+    case ListLocks::kKind:
+      return list_locks(std::move(request));
     default:
       return wait_for_lock(std::move(request));
   }

@@ -11,6 +11,7 @@
 #include "meta/service/contested_directories.h"
 #include "meta/service/growth_limit.h"
 #include "meta/service/lease_table.h"
+#include "meta/service/lock_queue.h"
 #include "meta/service/lock_waits.h"
 #include "meta/shard_service.h"
 #include "meta/shared_directory.h"
@@ -41,7 +42,7 @@ struct LeaseSweep {
 // A shard that this node leads.
 struct LedShard {
   LedShard(ShardId shard_, Term term_, runtime::Instant now, runtime::Executor& executor)
-      : shard(shard_), term(term_), since(now), changed(executor) {}
+      : shard(shard_), term(term_), since(now), changed(executor), lock_turns_changed(executor) {}
   ShardId shard;
   Term term;
   runtime::Instant since;
@@ -55,9 +56,10 @@ struct LedShard {
   LeaseTable table;
   std::map<VolumeId, SnapshotWindow> snapshots;
   u64 sequence = 0;
-  std::map<InodeId, std::set<SessionId>> lock_waiters;
+  std::map<InodeId, LockQueue> lock_queues;
+  u64 last_lock_ticket = 0;
   std::map<SessionId, runtime::Instant> left_locks;  // sessions that have ended, since when as far as we know
-  runtime::Condition changed;
+  runtime::Condition changed, lock_turns_changed;
   std::map<InodeId, runtime::Instant> contended;  // directories that get no read leases until then
   std::map<LeaseSweep::Key, LeaseSweep> sweeps;
   ContestedDirectories contested;
@@ -120,7 +122,13 @@ class LeaseKeeper {
   bool is_held(ShardId shard, InodeId inode) const;                           // by a client, for writing
   std::vector<SessionId> recalled_sessions() const;
   bool may_show(const LedShard& led, SessionId session, InodeId inode) const;
-  void lock_released(LedShard& led, InodeId inode);  // wakes who waits for a lock on it
+  // Wakes the waiters that can have their lock now, except the one that is `asking` anyway.
+  void lock_released(LedShard& led, InodeId inode, const FileLock* asking = nullptr);
+  bool has_lock_waiters(ShardId shard, InodeId inode) const;
+  // Has holders of `conflicts` release the locks of closed descriptors, and adds them to `asked`, which
+  // begins with the requester. Returns true if the conflicts must be looked up again.
+  runtime::Task<bool> finish_closes(ShardId shard, InodeId inode, std::vector<FileLock> conflicts,
+                                    std::set<SessionId>* asked, runtime::Duration timeout);
   // Recalls the session's write and range leases on these, so that its next changes go to the shard at once.
   void end_buffering(const LedPtr& led, SessionId session, const std::vector<InodeId>& inodes);
   LedPtr led(ShardId shard) const;  // nullptr if this node does not lead it
@@ -137,8 +145,22 @@ class LeaseKeeper {
   runtime::Task<Result<Buffer>> detach(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> detach_idle(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> resume(cluster::ShardRequest request);
+
+  // lease_locks.cpp
   runtime::Task<Result<Buffer>> set_lock(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> wait_for_lock(cluster::ShardRequest request);
+  runtime::Task<Result<Guard>> admit_lock(ShardId shard, SessionId session, InodeId inode);
+  bool may_have_closes(const LedShard& led, SessionId holder) const;
+  runtime::Task<void> ask_to_finish_closes(LedPtr led, SessionId holder, InodeId inode,
+                                           runtime::Instant deadline);
+  // lease_lock_turns.cpp
+  // `reply` has the holders in the way. Adds the ticket, and a conflict if it is not this waiter's turn.
+  void join_lock_queue(LedShard& led, const SetLock& op, QueuedLockReply& reply);
+  static Result<Buffer> end_lock_turn(LedShard& led, const SetLock& op, LockTicket ticket,
+                                      Result<Buffer> reply);
+  runtime::Task<void> stand_back_for_turns(LedPtr led, SetLock op);
+  runtime::Task<Result<Buffer>> keep_lock_places(cluster::ShardRequest request);
+  runtime::Task<Result<Buffer>> list_locks(cluster::ShardRequest request);  // lease_lock_list.cpp
 
   runtime::Task<Result<Buffer>> acquire_ranges(cluster::ShardRequest request);
   runtime::Task<Result<bool>> recall_for_range(LedPtr led, SessionId session, InodeId inode,

@@ -59,6 +59,7 @@ void LeaseKeeper::forget_session(LedShard& led, SessionId session) {
     const auto record = machine->reader().load<SessionRecord>(session_key(session));
     if (record && record->has_left_locks()) led.left_locks.try_emplace(session, env_.now());
   }
+  for (auto& [inode, queue] : led.lock_queues) queue.drop_session(session);
   lock_released_all(led);
   led.changed.notify_all();
 }
@@ -95,6 +96,7 @@ runtime::Task<void> LeaseKeeper::watch_sessions() {
     last = now;
     for (const auto& [shard, led] : led_) {
       recall_idle_ranges(led);
+      lock_released_all(*led);  // places, turns and patience run out
       led->contested.forget_idle(now);
       std::erase_if(led->sweeps, [now](const auto& sweep) { return sweep.second.until < now; });
     }
@@ -271,6 +273,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::reclaim(cluster::ShardRequest request
     for (const RangeLease& lease : op.ranges) restore_ranges(*led, op.session, lease);
     for (const SharedLease& lease : op.shared) restore_shared(led, op.session, lease);
     if (op.last) led->unreclaimed.erase(op.session);
+    if (led->unreclaimed.empty()) lock_released_all(*led);
     led->changed.notify_all();
   }
   co_return wire::encode(Nothing{});

@@ -327,6 +327,7 @@ runtime::Task<Result<Buffer>> Service::attempt(cluster::ShardRequest request, De
   if (!stubs.empty())
     return fill_and_attempt(std::move(stubs), std::move(request), std::move(decoded), grants);
   if (is_for_leases) return leases_.serve(std::move(request), grants);
+  if (request.kind == TestLock::kKind && is_query) return test_lock(std::move(request), std::move(decoded));
   if (is_query) return query(std::move(request), std::move(decoded), grants);
   if (!claims.covered) return run(request, decoded);  // about no inode, or only a later release knows it
   return run_under_leases(std::move(request), std::move(decoded), std::move(claims), grants);
@@ -337,6 +338,23 @@ runtime::Task<Result<Buffer>> Service::fill_and_attempt(std::vector<InodeId> stu
                                                         cluster::LeaseGrants* grants) {
   co_await namespace_->stubs().fill(std::move(stubs));
   co_return co_await attempt(std::move(request), std::move(decoded), grants).result();
+}
+
+runtime::Task<Result<Buffer>> Service::test_lock(cluster::ShardRequest request, DecodedPtr decoded) {
+  constexpr runtime::Duration kClosesAwaited = 500ms;  // twice, within a router's limit for one attempt
+  const TestLock op = co_await wire::decode<TestLock>(request.body);
+  for (std::set<SessionId> asked{request.id.session};;) {
+    const Buffer tested = co_await query(request, decoded, nullptr);
+    SetLockReply reply = co_await wire::decode<SetLockReply>(tested);
+    // Without a session, a client asks whether it can grant locks by itself. It would overtake the waiters.
+    const bool is_for_delegation = op.lock.session == SessionId{};
+    if (is_for_delegation && leases_.has_lock_waiters(request.shard, op.inode) &&
+        !CFS_MUTANT(lock_queue_passed_by_delegation))
+      reply.in_the_way.emplace_back();
+    if (is_for_delegation ||
+        !co_await leases_.finish_closes(request.shard, op.inode, reply.in_the_way, &asked, kClosesAwaited))
+      co_return wire::encode(reply);
+  }
 }
 
 // Waits until holders of write leases have flushed what the query shows, and grants leases with the answer.

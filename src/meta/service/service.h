@@ -84,6 +84,7 @@ class Service final : public ShardService, public CacheCounterTable {
                                                  cluster::LeaseGrants* grants);
   runtime::Task<Result<Buffer>> fill_and_attempt(std::vector<InodeId> stubs, cluster::ShardRequest request,
                                                  DecodedPtr decoded, cluster::LeaseGrants* grants);
+  runtime::Task<Result<Buffer>> test_lock(cluster::ShardRequest request, DecodedPtr decoded);
   runtime::Task<Result<Buffer>> query(cluster::ShardRequest request, DecodedPtr decoded,
                                       cluster::LeaseGrants* grants);
   runtime::Task<Result<Buffer>> run_under_leases(cluster::ShardRequest request, DecodedPtr decoded,

@@ -28,6 +28,7 @@
 #include "meta/history/rows.h"
 #include "meta/lease_operations.h"
 #include "meta/level.h"
+#include "meta/lock_messages.h"
 #include "meta/metadata_space.h"
 #include "meta/mounted_volume.h"
 #include "meta/move_directory.h"
@@ -112,5 +113,6 @@
   X(SuspendSession) X(ResumeSession) X(RequireName) X(RequireFile) X(MakeRecoveryDirectory) \
   X(CountDeletedBytes) X(RepackRegions) X(ConsolidateRegions) X(QueueListedFiles) X(LimitGrowth) X(LogChanges) X(DetachSession) X(RoutedKeepAlive) \
   X(AuditInodes) X(AuditDentries) X(AuditExtents) X(AuditPending) X(RepairInode) X(RepairDentry) \
-  X(ContentLookup) X(NodeUsage)
+  X(ContentLookup) X(NodeUsage) \
+  X(SetQueuedLock) X(LockTurn) X(KeepLockPlaces) X(FinishCloses) X(ListLocks) X(DescribeLocks)
 // clang-format on

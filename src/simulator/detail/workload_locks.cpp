@@ -9,9 +9,17 @@ using namespace std::chrono_literals;
 
 namespace {
 
+// A client looks for a cancellation only while it waits for its turn.
 class Patient final : public client::LockWait {
  public:
-  bool cancelled() const override { return false; }
+  explicit Patient(std::function<void()> on_sleep) : on_sleep_(std::move(on_sleep)) {}
+  bool cancelled() const override {
+    on_sleep_();
+    return false;
+  }
+
+ private:
+  std::function<void()> on_sleep_;
 };
 
 client::Lock draw_lock(sim::RandomStream& random, u64 owner) {
@@ -27,6 +35,15 @@ client::Lock draw_lock(sim::RandomStream& random, u64 owner) {
 
 }  // namespace
 
+runtime::Task<void> Workload::watch_wait(Client* client, client::HandleId handle, u64 number, bool flock) {
+  const client::Lock all{.owner = number, .flock = flock, .exclusive = true};
+  while (locks_.is_waiting(number)) {
+    const auto other = co_await client->files().test_lock(handle, all).result();
+    locks_.probe(number, other ? std::optional(!other->has_value()) : std::nullopt, now());
+    co_await client->machine->executor().sleep(100ms);
+  }
+}
+
 runtime::Task<void> Workload::hold_lock(Client* client, Random* random) {
   const Result<InodeId> inode = co_await find_file(client, random, true).result();
   if (!inode) co_return;
@@ -39,8 +56,14 @@ runtime::Task<void> Workload::hold_lock(Client* client, Random* random) {
                    lock.flock ? "flock" : "fcntl", lock.exclusive ? "exclusive" : "shared", lock.start,
                    lock.end));
   bool held = false;
-  if (random->coin()) {
-    Patient wait;
+  const LockOracle::Held wanted{*inode, lock.flock, lock.exclusive, lock.start, lock.end, by};
+  runtime::Scope watcher(client->machine->executor());
+  if (random->coin() || (plan_.lock_crowd && random->coin())) {
+    if (plan_.lock_crowd) {
+      locks_.begin_wait(number, wanted, now());
+      watcher.spawn(watch_wait(client, file->handle, number, lock.flock));
+    }
+    Patient wait([this, number] { locks_.sleeps(number, now()); });
     const auto outcome = co_await client->files().wait_for_lock(file->handle, lock, wait).result();
     held = outcome && *outcome == client::LockOutcome::held;
   } else {
@@ -48,13 +71,15 @@ runtime::Task<void> Workload::hold_lock(Client* client, Random* random) {
     held = outcome && *outcome;
   }
   note(fmt::format("lock    {} {}", number, held ? "held" : "not held"));
+  if (held) locks_.granted(number, wanted, now());
+  locks_.end_wait(number);
   if (held) {
-    locks_.granted(number, {*inode, lock.flock, lock.exclusive, lock.start, lock.end, by}, now());
     ++report_.operations;
     co_await client->machine->executor().sleep(random->between_times(0ms, 400ms));
     locks_.released(number);
     if (random->coin()) (void)co_await client->files().unlock(file->handle, lock).result();
   }
+  if (plan_.lock_crowd) co_await watcher.join();
   co_await release(client, *file);
 }
 

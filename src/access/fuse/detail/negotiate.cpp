@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "access/fuse/detail/mount_locks.h"
 #include "access/fuse/detail/newer.h"
 
 namespace claudefs::access::fuse::detail {
@@ -47,7 +48,7 @@ Result<fuse_init_out> negotiate(const fuse_init_in& in, const SessionOptions& op
   const u32 stack_depth = (out.flags2 & kPassthrough) != 0 ? 1 : 0;
   std::memcpy(reinterpret_cast<char*>(&out) + kMaxStackDepthOffset, &stack_depth, sizeof stack_depth);
   out.max_readahead = std::max(in.max_readahead, options.io_bytes_max);  // the mount may raise it
-  out.max_background = 128;
+  out.max_background = kMaxBackground;
   out.congestion_threshold = 96;
   out.max_write = options.io_bytes_max;
   out.max_pages = static_cast<u16>((options.io_bytes_max + options.page_bytes - 1) / options.page_bytes);

@@ -49,6 +49,7 @@ Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> devic
   is_recovering_ = file_system.is_recovering();
   file_system.set_kernel(this);
   file_system.allow_estimates();
+  file_system.set_lock_host(&locks_);
   context_.renamed.set_invalidators(
       {[this](const Place& place) { scope_.spawn(forget_name(place.parent, place.name)); },
        [this](InodeId directory) { forget_attributes(directory); }});
@@ -60,6 +61,7 @@ Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> devic
 
 Session::~Session() {
   ended_ = true;
+  context_.fs.set_lock_host(nullptr);
   if (lends_) context_.fs.lending().end();
   context_.fs.set_kernel(nullptr);
 }
@@ -145,6 +147,8 @@ void Session::submit(Request request, const Buffer& packet) {
       return scope_.spawn(initialise(std::move(request)));
     case FUSE_INTERRUPT:
       return scope_.spawn(interrupt(std::move(request)));
+    case FUSE_NOTIFY_REPLY:
+      return locks_.take_marker(request);
     case FUSE_DESTROY:
       return scope_.spawn(answer_error(request.header.unique, 0));
     default:
@@ -195,6 +199,7 @@ Task<void> Session::serve(Request request, Buffer packet) {
     }
   } registration{*this, unique};
   pending_[unique] = &pending;
+  const MountLocks::Serving serving(locks_, request);
   const client::CallId call = request.call();
   if (request.is_resent()) (void)context_.fs.earlier_call(call);  // which keeps its result
   pending.is_parked = true;

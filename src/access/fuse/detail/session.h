@@ -6,6 +6,7 @@
 #include <set>
 
 #include "access/fuse/detail/context.h"
+#include "access/fuse/detail/mount_locks.h"
 #include "access/fuse/detail/mount_probe.h"
 #include "client/loans.h"
 #include "runtime/backoff.h"
@@ -160,6 +161,8 @@ class Session final : public FuseSession, public client::KernelCaches, public cl
   std::multiset<u64> page_notifications_;  // by node; they may be waiting for a locked page
   MountProbe probe_{context_.options};
   SessionStats stats_;
+  MountLocks locks_{{env_, *device_, spread_, context_.options, stats_,
+                     [this] { return is_reading() && !is_recovering_; }}};
   unsigned readers_left_ = 0;
   bool ended_ = false;
   bool paused_ = false;            // another process may go on

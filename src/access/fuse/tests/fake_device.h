@@ -69,6 +69,14 @@ class FakeDevice : public runtime::PacketDevice, public runtime::PausableDevice 
     CFS_CHECK(whole.size() >= sizeof(header));
     std::memcpy(&header, whole.data(), sizeof(header));
     CFS_CHECK(header.len == whole.size());
+    if (header.unique == 0 && header.error == int{FUSE_NOTIFY_RETRIEVE}) {
+      const Answer notice{header.error, whole.substr(sizeof(header))};
+      const fuse_in_header reply{.len = sizeof reply,
+                                 .opcode = FUSE_NOTIFY_REPLY,
+                                 .unique = notice.as<fuse_notify_retrieve_out>().notify_unique};
+      wire_.post(std::string(reinterpret_cast<const char*>(&reply), sizeof reply));
+      co_return Result<void>();
+    }
     if (header.unique == 0) {
       if (wire_.notices_too_early != 0) {
         --wire_.notices_too_early;

@@ -206,6 +206,7 @@ Task<Result<Buffer>> Delegations::execute(const Operation& op, cluster::RequestI
     if (has_expired()) co_return fail(Errc::fenced, "the session has expired");
     claims = claims_of(op);  // other changes may have ended while this one waited
   }
+  if (store_again.only_local) co_return fail(Errc::locked);
   co_return co_await send(op, id, std::move(claims)).result();
 }
 

@@ -194,7 +194,7 @@ class Delegations final : public RequestFilter {
   bool knows_entries(InodeId directory) const;
   std::optional<meta::Dentry> known_entry(InodeId directory, const std::string& name) const;
   bool follow_entry(const EntryChange& change);
-  void follow_lock(const meta::SetLock& op);
+  void follow_lock(const meta::SetLock& op, const Result<Buffer>& reply);
   void follow_access_times(const meta::NoteAccessed& op);
 
   Common common_;

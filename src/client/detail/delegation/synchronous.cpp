@@ -203,7 +203,7 @@ Task<Result<std::vector<EntryChange>>> Delegations::fetch_entries(const Operatio
 void Delegations::follow(const Operation& op, const std::optional<meta::Claims>& claims,
                          const Result<Buffer>& reply, const std::vector<EntryChange>& entries) {
   if (const auto* reads = op.as<meta::NoteAccessed>()) return follow_access_times(*reads);
-  if (const auto* lock = op.as<meta::SetLock>()) return follow_lock(*lock);
+  if (const auto* lock = op.as<meta::SetLock>()) return follow_lock(*lock, reply);
   if (!claims) return;
   if (op.is<meta::CreateUnnamed>()) return policy_->on_synchronous(claims->named.front());
   if (!reply && !is_retryable(reply.error().code) && reply.error().code != Errc::fenced)
@@ -290,10 +290,12 @@ bool Delegations::follow_entry(const EntryChange& change) {
 
 // Who waits for a lock hears from the shard that it is free. So locks of a file that somebody waits for stay
 // there.
-void Delegations::follow_lock(const meta::SetLock& op) {
+void Delegations::follow_lock(const meta::SetLock& op, const Result<Buffer>& reply) {
   if (const auto held = held_.find(op.inode); held != held_.end()) held->second.locks = false;
   policy_->on_synchronous(op.inode);
-  if (op.waits) policy_->on_refused(op.inode);
+  if (!op.waits || !reply) return;
+  const Result<meta::SetLockReply> outcome = wire::decode<meta::SetLockReply>(*reply);
+  if (outcome && !outcome->in_the_way.empty()) policy_->on_refused(op.inode);
 }
 
 void Delegations::follow_access_times(const meta::NoteAccessed& op) {

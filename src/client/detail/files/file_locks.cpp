@@ -21,10 +21,34 @@ void note_lock_owner(HandleId id, Handle& handle, u64 owner, bool flock) {
   if (!flock) handle.file->locks.taken_through.emplace(owner, id);
 }
 
+void note_lock_grant(const Handle& handle, const Lock& lock, runtime::Instant now) {
+  auto& grants = handle.file->locks.grants;
+  if (grants.size() < meta::kLocksMax)
+    grants.try_emplace({lock.owner, lock.flock, lock.start}, LockGrant{now, handle.writer});
+}
+
+void forget_lock_grants(OpenFile& file, const Lock& unlocked) {
+  if (unlocked.end < unlocked.start) return;
+  auto& grants = file.locks.grants;
+  grants.erase(grants.lower_bound({unlocked.owner, unlocked.flock, unlocked.start}),
+               grants.upper_bound({unlocked.owner, unlocked.flock, unlocked.end}));
+}
+
+// Adjacent locks of an owner are merged.
+std::optional<LockGrant> first_grant_of(const OpenFile& file, const meta::FileLock& lock) {
+  const std::tuple last(lock.owner, lock.flock, lock.end);
+  std::optional<LockGrant> first;
+  for (auto at = file.locks.grants.lower_bound({lock.owner, lock.flock, lock.start});
+       at != file.locks.grants.end() && at->first <= last; ++at)
+    if (!first || at->second.at < first->at) first = at->second;
+  return first;
+}
+
 void adopt_locks(const Handover::File& from, Handle& handle) {
   handle.locks_lost = from.locks_lost;
   handle.file->was_locked |= from.locks_lost || !from.locks.empty();
   handle.file->locks.taken |= !from.locks.empty();
+  if (!from.locks.empty()) handle.file->locks.closed.insert(from.handle);  // nobody knows otherwise
   for (const Handover::LockOwner& lock : from.locks)
     note_lock_owner(from.handle, handle, lock.owner, lock.flock);
 }
@@ -32,6 +56,7 @@ void adopt_locks(const Handover::File& from, Handle& handle) {
 std::set<std::pair<u64, bool>> take_lock_owners(HandleId id, Handle& handle) {
   for (const auto& [owner, flock] : handle.lock_owners)
     if (!flock) handle.file->locks.taken_through.erase({owner, id});
+  handle.file->locks.closed.erase(id);
   return std::exchange(handle.lock_owners, {});
 }
 
@@ -39,6 +64,7 @@ Task<void> release_lock(ClusterSession* session, FilePtr file, u64 owner, bool f
   Lock all;
   all.owner = owner;
   all.flock = flock;
+  forget_lock_grants(*file, all);
   const SessionId of = session->id();
   while ((session->id() == of || session->replays()) && !session->common().stopping.is_set()) {
     meta::SetLock set;

@@ -39,6 +39,11 @@ struct KeptChanges {
   bool empty() const { return list.empty(); }
 };
 
+struct LockGrant {  // for listings
+  runtime::Instant at;
+  std::optional<u32> uid;  // that has opened the file
+};
+
 struct OpenFile {
   OpenFile(runtime::Executor& executor, Inode inode)
       : attributes(std::move(inode)), write_back(executor), quota(executor), locks(executor) {
@@ -145,6 +150,9 @@ struct OpenFile {
     runtime::Condition released;  // notified when `releasing` is zero
     // (owner, handle) of POSIX locks. A close ends those of its owner, whichever handle took them.
     std::set<std::pair<u64, HandleId>> taken_through;
+    // Handles with locks, of which a descriptor was closed. If it was the last one, a release is on its way.
+    std::set<HandleId> closed;
+    std::map<std::tuple<u64, bool, u64>, LockGrant> grants;  // by owner, is flock, and first byte
   } locks;
 
   // Lives while the outcome of a removal of its name is unknown. A replay must allow for either.

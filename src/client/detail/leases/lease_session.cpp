@@ -22,7 +22,7 @@ Task<Result<net::Reply>> nothing() { co_return net::Reply{wire::encode(net::Empt
 
 LeaseSession::LeaseSession(Common common, net::Client* rpc, net::MethodTable* pushes, ClusterSession& session,
                            LeaseCache& leases, LeaseClock& clock, ShardLeaders& leaders,
-                           const OpenFiles& files, InheritedLeases& inherited)
+                           const OpenFiles& files, InheritedLeases& inherited, LockWaiters& lock_waiters)
     : common_(common),
       rpc_(rpc),
       session_(session),
@@ -31,12 +31,8 @@ LeaseSession::LeaseSession(Common common, net::Client* rpc, net::MethodTable* pu
       leaders_(leaders),
       files_(files),
       inherited_(inherited),
-      lock_released_(common.env.executor()) {
+      lock_waiters_(lock_waiters) {
   if (pushes == nullptr) return;
-  pushes->add(meta::LockReleased::kMethod, [this](net::Request) {
-    note_lock_released();
-    return nothing();
-  });
   pushes->add(meta::LeaderChanged::kMethod, [this](net::Request) {
     routes_.leader_changed(common_.env.now());
     leaders_.hurry();
@@ -134,6 +130,7 @@ Task<void> LeaseSession::reclaim(ShardId shard, Term term, runtime::Instant sent
   const SessionId session = session_.id();
   // The new leader will not recall what a dead process gave to the kernel.
   if (is_awaited && inherited_.exist) co_await inherited_.names_expired.wait();
+  co_await lock_waiters_.restore_places(shard);  // the leader grants no lock until this reclaim has ended
   const Term old = leaders_.of(shard).term;
   std::vector<cluster::LeaseGrant> held = leases_.granted_in(shard, old);
   std::vector<meta::RangeLease> ranges = files_.range_leases_in(shard);
@@ -177,7 +174,7 @@ void LeaseSession::session_ended() {
   inherited_.ranges.clear();
   routes_.forget_all();
   giving_back_.clear();
-  note_lock_released();
+  lock_waiters_.wake_all();
 }
 
 Task<void> LeaseSession::leave(SessionId session, std::vector<ShardId> shards) {

@@ -3,6 +3,7 @@
 
 #include <set>
 
+#include "client/detail/files/lock_waiters.h"
 #include "client/detail/files/open_files.h"
 #include "client/detail/leases/lease_cache.h"
 #include "client/detail/recovery/inherited_leases.h"
@@ -15,7 +16,7 @@ class LeaseSession {
  public:
   LeaseSession(Common common, net::Client* rpc, net::MethodTable* pushes, ClusterSession& session,
                LeaseCache& leases, LeaseClock& clock, ShardLeaders& leaders, const OpenFiles& files,
-               InheritedLeases& inherited);
+               InheritedLeases& inherited, LockWaiters& lock_waiters);
   bool has_connection() const { return rpc_ != nullptr; }
   Task<void> keep_alive();    // runs until the file system stops
   Task<void> first_answer();  // to a keep-alive; the servers' time is known from then on
@@ -24,19 +25,11 @@ class LeaseSession {
   Task<void> leave(SessionId session) { return leave(session, leaders_.attached()); }
   void session_ended();
 
-  // How many LockReleased messages have come, and what is notified with each.
-  u64 locks_released() const { return locks_released_; }
-  runtime::Condition& lock_released() { return lock_released_; }
-
  private:
   void send_keep_alives();
   Task<void> keep_alive_at(NodeId node, std::string address);
   Task<void> reclaim(ShardId shard, Term term, runtime::Instant sent, bool is_awaited);
   runtime::Duration trusted() const;
-  void note_lock_released() {
-    ++locks_released_;
-    lock_released_.notify_all();
-  }
 
   Common common_;
   net::Client* rpc_;
@@ -46,11 +39,10 @@ class LeaseSession {
   ShardLeaders& leaders_;
   const OpenFiles& files_;
   InheritedLeases& inherited_;
+  LockWaiters& lock_waiters_;
   std::vector<meta::KeepAlive::Release> giving_back_;  // leases given back, their leaders are being told now
   KeepAliveRoutes routes_;
   std::set<NodeId> asking_;
-  u64 locks_released_ = 0;
-  runtime::Condition lock_released_;
 };
 
 }  // namespace claudefs::client

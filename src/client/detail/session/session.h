@@ -64,7 +64,8 @@ struct StoreAgain {
   u64* sequence = nullptr;
   // Checked before each attempt, because a replay in between may find that locks are lost.
   std::function<Result<void>()> precondition;
-  CallId call = {};  // of which the request is the effect
+  CallId call = {};         // of which the request is the effect
+  bool only_local = false;  // fails with `locked` unless a delegation lets this client execute it
 };
 
 // Sees every request of the session before it is sent, and may answer it itself.
@@ -260,7 +261,7 @@ Task<Result<typename Op::Reply>> ClusterSession::command(ShardId shard, Op op,
     co_return wire::decode<typename Op::Reply>(co_await snapshot_reader_(Op::kKind, wire::encode(op)));
   if constexpr (std::is_same_v<Op, meta::TimedWrite>)
     if (!server_clock_.is_taken_by_all()) op.changed.reset();
-  constexpr bool kIsLock = std::is_same_v<Op, meta::SetLock>;
+  constexpr bool kIsLock = std::is_base_of_v<meta::SetLock, Op>;
   for (int attempt = 1;; ++attempt) {
     if (paused_) co_await until_not_paused();
     if (replaying_) co_await replayed();

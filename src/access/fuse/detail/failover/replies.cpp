@@ -6,7 +6,11 @@ namespace claudefs::access::fuse::detail::failover {
 Task<Result<void>> Proxy::on_packet(Site* site, std::vector<Buffer> pieces, bool may_block) {
   const auto header = load<fuse_out_header>(pieces.front());
   pieces.erase(pieces.begin());
-  if (header.unique == 0) {  // a notice; each kind begins with a node id
+  if (header.unique == 0 && header.error == FUSE_NOTIFY_RETRIEVE) {  // of the root, whose id is the same
+    if (site != &current()) co_return fail(Errc::not_found);
+    co_return co_await write_kernel(0, header.error, std::move(pieces)).result();
+  }
+  if (header.unique == 0) {  // a notice; each other kind begins with a node id
     const NodePtr node = site == &current() ? nodes_.find_bound(load<u64>(pieces.front())) : nullptr;
     if (!node) co_return Result<void>();
     pieces.front() = Buffer::copy_of(pieces.front().span());

@@ -20,6 +20,8 @@ void Proxy::take(const Buffer& packet) {
   switch (header.opcode) {
     case FUSE_INTERRUPT:
       return interrupt(*request);
+    case FUSE_NOTIFY_REPLY:
+      return current().session->submit(std::move(*request));
     case FUSE_FORGET:
       return forget(current(), nodes_.forget(header.nodeid, request->as<fuse_forget_in>().nlookup));
     case FUSE_BATCH_FORGET:
