@@ -1127,6 +1127,28 @@ components:
         write_leases: {type: integer}
         silent_ms: {type: integer}
         version: {type: string}
+    Lock:
+      description: A lock that is held or waited for. Unknown texts are empty.
+      type: object
+      required: [volume, path, inode, state, kind, exclusive, start, session, owner, mount, pid, program, job]
+      properties:
+        volume: {type: string}
+        path: {type: string}
+        inode: {type: string}
+        state: {type: string, enum: [held, waiting]}
+        kind: {type: string, enum: [flock, fcntl]}
+        exclusive: {type: boolean}
+        start: {type: integer}
+        end: {type: integer, description: The last byte. Missing for a lock to the end of the file.}
+        session: {type: string}
+        owner: {type: string}
+        mount: {type: string}
+        pid: {type: integer}
+        program: {type: string}
+        job: {type: string}
+        uid: {type: integer}
+        user_name: {type: string}
+        age_ms: {type: integer}
     Rights:
       description: Empty lists allow all. A uid entry is a number or a range such as 1000-1999.
       type: object
@@ -1218,6 +1240,12 @@ components:
       required: [items, total]
       properties:
         items: {type: array, items: {$ref: "#/components/schemas/Mount"}}
+        total: {type: integer}
+    LockPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Lock"}}
         total: {type: integer}
     ClientPage:
       type: object

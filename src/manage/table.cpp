@@ -10,6 +10,7 @@ Table make_operation_table() {
   Table table;
   add_status_operations(table);
   add_load_operations(table);
+  add_lock_operations(table);
   add_event_operations(table);
   add_search_operations(table);
   add_cluster_operations(table);

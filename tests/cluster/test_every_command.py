@@ -73,7 +73,7 @@ CASES = [
     service("tier open", STORE + " --volume theirs --directory {work}/backup {work}/empty"),
     # The scenario `setup` checks its records.
     service("setup", STORE + " --restore --cluster {file} --address {listen} --directory {work}/etc --data {work}/new"),
-    read("address", "--show"), read("top", "--once"), read("why"), read("fsck"),
+    read("address", "--show"), read("top", "--once"), read("why"), read("locks"), read("fsck"),
     read("query", "'SELECT * FROM files' --volume theirs"),
     *(read(command, "--volume theirs") for command in (
         "find", "du", "report", "trash list", "quota show", "conflict list", "site status", "site verify")),

@@ -1,5 +1,6 @@
 """The steps of `web_api` that administer clients, exports, directory quotas and the cluster."""
 import errno
+import fcntl
 import json
 from pathlib import Path
 
@@ -39,6 +40,17 @@ def eviction(web: Gateway) -> None:
         web.api("POST", f"/mounts/{session}x/evict", 404)
         web.api("POST", f"/mounts/{session}/evict")
         wait_for(lambda: session not in sessions(), 30, "the end of the session")
+
+
+def locks(web: Gateway) -> None:
+    with Path(web.pg.mount, "locked").open("w") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        for target in ("/locks", "/volumes/default/locks?path=/locked"):
+            def paths(target: str = target) -> list[str]:
+                return [each["path"] for each in web.api("GET", target)["items"]]
+
+            wait_for(lambda: "/locked" in paths(), 30, f"the lock in {target}")
+    Path(web.pg.mount, "locked").unlink()
 
 
 def exports(web: Gateway) -> None:
@@ -108,4 +120,4 @@ def maintenance(web: Gateway) -> None:
     web.api("POST", "/nodes/3/remove", 400)  # two nodes would be too few
 
 
-ADMIN_STEPS = (clients, eviction, exports, directory_quotas_and_space, emptying_the_trash, maintenance)
+ADMIN_STEPS = (clients, eviction, locks, exports, directory_quotas_and_space, emptying_the_trash, maintenance)

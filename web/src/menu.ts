@@ -10,6 +10,7 @@ import { Clients } from "./pages/clients";
 import { Events } from "./pages/events";
 import { Exports } from "./pages/exports";
 import { Keys } from "./pages/keys";
+import { Locks } from "./pages/locks";
 import { Maintenance } from "./pages/maintenance";
 import { NodePage } from "./pages/node";
 import { Nodes } from "./pages/nodes";
@@ -57,6 +58,7 @@ const sections: Record<string, Page[]> = {
   ],
   Performance: [
     { path: "activity", title: "Activity", View: Activity, needs: "GET /load" },
+    { path: "locks", title: "Locks", View: Locks, needs: "GET /locks" },
     { path: "qos", title: "Quality of service", View: Qos, needs: "GET /qos" },
   ],
   Protection: [

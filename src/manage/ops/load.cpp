@@ -13,6 +13,7 @@
 #include "manage/reports/diagnosis.h"
 #include "manage/reports/json_text.h"
 #include "manage/reports/load_text.h"
+#include "manage/reports/lock_report.h"
 #include "manage/with_owner_names.h"
 #include "meta/remove_node.h"
 
@@ -57,7 +58,10 @@ runtime::Task<Result<int>> show_why(runtime::Env& env, ClusterClient& cluster, T
   if (!status && !is_retryable(status.error().code)) co_return fail(status.error());
   admin::LoadReport load;
   if (status) load = co_await admin::ask_load(env, *cluster.rpc, *cluster.router);
-  const std::vector<Problem> problems = diagnose(status, load);
+  std::vector<Problem> problems = diagnose(status, load);
+  if (status && status->shards_without_leader == 0)
+    for (Problem& problem : co_await diagnose_locks(&env, cluster.router.get()))
+      problems.push_back(std::move(problem));
   if (flags.json)
     std::puts(json_text(Json{{"problems", problems_json(problems)},
                              {"load", load_json(load.total)},

@@ -7,6 +7,7 @@ namespace claudefs::manage {
 
 void add_status_operations(Table& table);
 void add_load_operations(Table& table);
+void add_lock_operations(Table& table);
 void add_event_operations(Table& table);
 void add_search_operations(Table& table);
 void add_cluster_operations(Table& table);

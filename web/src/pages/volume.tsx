@@ -17,6 +17,7 @@ import { Mounts } from "./clients";
 import { Conflicts } from "./conflicts";
 import { EventList } from "./events";
 import { ExportList } from "./exports";
+import { VolumeLocks } from "./locks";
 import { EditVolumeQuota, VolumeQuotas } from "./quotas";
 import { Search } from "./search";
 import { Pairs } from "./sites";
@@ -132,6 +133,7 @@ export const volumeTabs: { path: string; title: string; View: ComponentType<Prop
   { path: "snapshots", title: "Snapshots", View: Snapshots, needs: ["GET /volumes/{volume}/snapshots"] },
   { path: "trash", title: "Trash", View: Trash, needs: ["GET /volumes/{volume}/trash"] },
   { path: "access", title: "Mounts and exports", View: Access, needs: ["GET /mounts"] },
+  { path: "locks", title: "Locks", View: VolumeLocks, needs: ["GET /volumes/{volume}/locks"] },
   { path: "conflicts", title: "Replication", View: Replication, needs: ["GET /sites"] },
   { path: "search", title: "Search", View: Search, needs: ["GET /volumes/{volume}/search"] },
   { path: "changes", title: "Change feed", View: Changes, needs: ["GET /volumes/{volume}/consumers"] },
