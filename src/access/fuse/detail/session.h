@@ -6,6 +6,7 @@
 #include <set>
 
 #include "access/fuse/detail/context.h"
+#include "access/fuse/detail/mount_locks.h"
 #include "client/loans.h"
 #include "runtime/pausable_device.h"
 #include "runtime/scope.h"
@@ -120,6 +121,8 @@ class Session final : public FuseSession, public Notifier, public client::LoanUs
   std::map<InodeId, Unhooking> unhooking_;
   std::multiset<u64> page_notifications_;  // by node; they may be waiting for a locked page
   SessionStats stats_;
+  MountLocks locks_{{env_, *device_, spread_, context_.options, stats_,
+                     [this] { return !ended_ && !paused_ && !is_recovering_; }}};
   unsigned readers_left_ = 0;
   bool ended_ = false;
   bool paused_ = false;            // another process may go on
