@@ -12,9 +12,10 @@ namespace {
 
 // Not those that name a file of the node or another cluster, or that prevent a handover.
 const std::set<std::string> kMountOptions = {
-    "ro",       "rw",       "noatime",  "nodiratime",  "relatime",  "strictatime",     "noexec",
-    "nosuid",   "nodev",    "sync",     "dirsync",     "names",     "cache",           "dirty",
-    "reactors", "no_trash", "no_idmap", "root_squash", "transport", "attribute-cache", "kernel-tls"};
+    "ro",         "rw",        "noatime",  "nodiratime",  "relatime",  "strictatime",     "noexec",
+    "nosuid",     "nodev",     "sync",     "dirsync",     "names",     "cache",           "dirty",
+    "reactors",   "no_trash",  "no_idmap", "root_squash", "transport", "attribute-cache", "kernel-tls",
+    "page_cache", "page-cache"};
 
 bool is_plain_path(const std::string& path) {
   std::istringstream names(path + "/");

@@ -416,6 +416,7 @@ components:
         dedupe: {type: string, enum: [cluster, tenant, volume, "off"]}
         tenant: {type: string, description: Fixed at creation}
         names: {type: string, enum: [sync, fast]}
+        page-cache: {type: string, enum: [readers, mappings, all]}
         trash: {type: string}
         ec: {type: string}
         tier: {type: string}

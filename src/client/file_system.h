@@ -273,6 +273,7 @@ class FileSystem {
 
   // Locks of fcntl, OFD and flock, valid for all clients. `owner` is the id that the access protocol gives.
   Task<Result<std::optional<Lock>>> test_lock(HandleId handle, Lock lock);  // what is in the way
+  Task<Result<std::string>> name_lock_holder(InodeId inode, Lock lock);     // its client's name, or ""
   // False when another holder is in the way.
   Task<Result<bool>> set_lock(HandleId handle, Lock lock);
   // The same, for who had the lock from a client that leaves its locks, and has ended or lost its session.

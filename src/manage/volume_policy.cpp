@@ -23,6 +23,7 @@ constexpr u64 kHour = 3600, kDay = 86'400;
 constexpr std::array kSwitch = {"off", "on"};
 constexpr std::array kDedupe = {"cluster", "volume", "off"};
 constexpr std::array kNames = {"sync", "fast"};
+constexpr std::array kPageCache = {"readers", "mappings", "all"};
 constexpr std::array kTier = {"cache", "tiered", "off"};
 constexpr std::array kAudit = {"off", "on", "opens"};
 
@@ -162,6 +163,10 @@ constexpr PolicyKey kRows[] = {
     {"names", "sync|fast", "whether namespace operations wait until they are durable", tenants_too, inherited,
      [](Value value, Words& out) { return take_choice(value, kNames, out.set.change.names); },
      [](Info& info) -> Text { return kNames.at(std::to_underlying(info.volume.policy.names)); }},
+    {"page-cache", "readers|mappings|all", "which descriptors of a mount use the kernel's page cache",
+     tenants_too, inherited,
+     [](Value value, Words& out) { return take_choice(value, kPageCache, out.set.page_cache); },
+     [](Info& info) { return page_cache_name(info.page_cache); }},
     {"trash", "on|off|TIME", "how long deleted files are kept, such as 12h or 7d", tenants_too, inherited,
      take_trash, trash_text},
     {"ec", "auto|K+M", "erasure coding with K data and M parity strips", administrators, inherited,
@@ -247,6 +252,17 @@ std::optional<meta::NameSync> name_sync_of(std::string_view text) {
   std::optional<meta::NameSync> names;
   (void)policy_table::take_choice(text, policy_table::kNames, names);
   return names;
+}
+
+std::optional<meta::PageCachePolicy> page_cache_named(std::string_view text) {
+  std::optional<meta::PageCachePolicy> policy;
+  (void)policy_table::take_choice(text, policy_table::kPageCache, policy);
+  return policy;
+}
+
+std::string page_cache_name(meta::PageCachePolicy policy) {
+  // A mount treats the value of a later release as the default.
+  return policy_table::kPageCache.at(policy > meta::PageCachePolicy::all ? 0 : std::to_underlying(policy));
 }
 
 Result<PolicyWords> parse_policy(const std::vector<std::string>& words) {

@@ -27,6 +27,7 @@ struct VolumeInfo {
   AuditPolicy audited = AuditPolicy::off;
   meta::RetentionPolicy retention;
   VolumeOwner owner;
+  meta::PageCachePolicy page_cache = meta::PageCachePolicy::readers;
   // All keys with their values, in display order. An empty value: it does not apply.
   std::vector<std::pair<std::string, std::string>> policy() const;
 };
@@ -60,6 +61,8 @@ const PolicyKey* find_policy_key(std::string_view key);  // nullptr if there is 
 Result<PolicyWords> parse_policy(const std::vector<std::string>& words);
 
 std::optional<meta::NameSync> name_sync_of(std::string_view text);  // "sync" or "fast"
+std::optional<meta::PageCachePolicy> page_cache_named(std::string_view text);
+std::string page_cache_name(meta::PageCachePolicy policy);
 
 // The text for `create --help` and `set --help`.
 std::string policy_help(bool of_a_new_volume);

@@ -2,6 +2,7 @@
 // wire: never renumber.
 #pragma once
 
+#include "meta/page_cache_policy.h"
 #include "meta/redundancy.h"
 #include "meta/retention.h"
 #include "meta/tier_policy.h"
@@ -21,10 +22,12 @@ struct PolicySet {  // changes what is set
   std::optional<Redundancy> redundancy;
   std::optional<TierPolicy> tier;
   std::optional<RetentionPolicy> retention;
+  std::optional<PageCachePolicy> page_cache;  // an older leader ignores it
   static auto fields(auto& self) {
     return field_list(self.change, self.change.dedupe, self.change.encrypt, self.change.names,
                       self.change.cache, self.cache_bytes, self.ttl_seconds, self.feed_seconds,
-                      self.snapshots, self.index, self.audit, self.redundancy, self.tier, self.retention);
+                      self.snapshots, self.index, self.audit, self.redundancy, self.tier, self.retention,
+                      self.page_cache);
   }
 };
 

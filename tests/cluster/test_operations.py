@@ -167,6 +167,7 @@ def roles(web: Gateway) -> str:
 def inherited_policies(web: Gateway) -> None:
     """A cache volume has no clones, and one node allows only ec=auto."""
     values = {"compression": "off", "encryption": "off", "dedupe": "off", "names": "sync", "trash": "3d",
+              "page-cache": "all",
               "tier": "tiered", "tier-after": "5", "snapshots": "1d:2", "changes": "2d", "index": "on", "audit": "on",
               "retention": "governance:1d", "retention-after": "5m", "retention-max": "1y", "tenant": "rival"}
     policies = {each["key"]: each for each in table()["policies"]}

@@ -18,6 +18,7 @@ TABLES = {
     "src/app/commands/conduit.cpp": "metric of a conduit",
     "src/app/mount/client_metrics.cpp": "metric of a mount",
     "src/app/mount/mount_failover.cpp": "metric of a mount",
+    "src/app/mount/mount_page_cache.cpp": "metric of a mount",
     "src/app/mount/mount_tracer.cpp": "metric of a mount",
     "src/app/gateways/nfs_gateway.cpp": "metric of the NFS server",
     "src/access/s3/detail/gateway.cpp": "metric of the S3 gateway",

@@ -154,6 +154,14 @@ Result<std::optional<client::NameSync>> names_of(const MountSettings& settings) 
   return names;
 }
 
+// Nothing: the volume's policy decides.
+Result<std::optional<meta::PageCachePolicy>> page_cache_option(const MountSettings& settings) {
+  if (!settings.page_cache) return std::nullopt;
+  if (const auto policy = page_cache_named(*settings.page_cache)) return policy;
+  return fail(Errc::invalid_argument,
+              fmt::format("-o page_cache={}: give readers, mappings or all", *settings.page_cache));
+}
+
 Result<access::fuse::Uring> uring_of(const MountSettings& settings) {
   if (settings.uring.empty() || settings.uring == "auto") return access::fuse::Uring::automatic;
   if (settings.uring == "on") return access::fuse::Uring::on;
@@ -252,6 +260,7 @@ Result<MountDaemonOptions> daemon_options(const MountFlags& options, const Mount
   out.keep_removed = settings.keep_removed;
   out.access_times = access_times_of(settings.flags);
   TRY_ASSIGN(out.names, names_of(settings));
+  TRY_ASSIGN(out.page_cache, page_cache_option(settings));
   TRY_ASSIGN(out.session.uring, uring_of(settings));
   if (!settings.recovery.empty() && settings.recovery != "on" && settings.recovery != "off")
     return fail(Errc::invalid_argument, fmt::format("-o recovery={}: give on or off", settings.recovery));
@@ -402,6 +411,7 @@ Result<void> serve_taken(MountFlags options, MountDaemonOptions daemon, TakenMou
   daemon.keep_removed = from.keep_removed;
   daemon.access_times = static_cast<client::AccessTimes>(from.access_times);
   if (from.names) daemon.names = static_cast<client::NameSync>(*from.names);
+  daemon.page_cache = from.page_cache;
   daemon.session.entry_valid = daemon.session.attributes_valid = runtime::Duration(from.valid_ns);
   daemon.session.kernel_writeback = from.kernel_writeback;
   daemon.session.uring = access::fuse::Uring::off;

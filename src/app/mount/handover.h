@@ -6,6 +6,7 @@
 #include "access/fuse/mount.h"
 #include "app/process/metrics_page.h"
 #include "client/handover.h"
+#include "meta/page_cache_policy.h"
 #include "net/birth.h"
 #include "runtime/cpus.h"
 #include "runtime/transport.h"
@@ -54,6 +55,7 @@ struct MountHandover {
   runtime::Pinning pinning;
   bool recovers = true;
   bool waits_for_users = false;
+  std::optional<meta::PageCachePolicy> page_cache;
   static auto fields(auto& self) {
     return field_list(
         self.refused, self.cluster_file, self.seeds, self.volume, self.mount_point, self.metrics_address,
@@ -63,7 +65,7 @@ struct MountHandover {
         self.files.keep_access_time, self.allows_idmap, self.files.snapshot_ids, self.tracing, self.reactors,
         self.kernel_tls, self.passthrough, self.kernel.passthrough, self.transport, self.birth,
         self.files.names, self.pinning.cpus, self.pinning.numa_nodes, self.recovers, self.waits_for_users,
-        self.files.write_through, self.files.openers, self.kernel.failed_writes);
+        self.files.write_through, self.files.openers, self.kernel.failed_writes, self.page_cache);
   }
 };
 

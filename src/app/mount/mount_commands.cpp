@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "app/mount/mount_caller.h"
+#include "app/mount/mount_page_cache.h"
 #include "app/mount/unmount_sync.h"
 #include "base/log.h"
 #include "client/loans.h"
@@ -151,14 +152,15 @@ void answer_survival(const Mount& mount, int connection) {
         fmt::format("{}not an OOM kill: memory.oom.group is set, and the mount lacks CAP_SYS_RESOURCE",
                     status.why.empty() ? "" : "; ");
   const MountAnswer told{
-      .survival = MountSurvival{
-          .cluster = mount.options.spec.id,
-          .failover_cluster = mount.options.failover ? mount.options.failover->spec.id : net::ClusterId{},
-          .survives = kNames[std::to_underlying(status.survives)],
-          .why = status.why,
-          .is_restarting = mount.recovery->is_successor() && status.pause == 0ns,
-          .restarts = status.restarts,
-          .pause_ms = static_cast<u64>(status.pause / 1ms)}};
+      .survival = MountSurvival{.cluster = mount.options.spec.id,
+                                .failover_cluster = mount.options.failover ? mount.options.failover->spec.id
+                                                                           : net::ClusterId{},
+                                .survives = kNames[std::to_underlying(status.survives)],
+                                .why = status.why,
+                                .is_restarting = mount.recovery->is_successor() && status.pause == 0ns,
+                                .restarts = status.restarts,
+                                .pause_ms = static_cast<u64>(status.pause / 1ms)},
+      .page_cache = page_cache_status(mount)};
   (void)send_message(connection, wire::encode(told));
   ::close(connection);
 }
@@ -196,6 +198,7 @@ MountHandover handover_of(const Mount& mount, const std::string& metrics) {
   out.keep_removed = options.keep_removed;
   out.access_times = static_cast<u8>(options.access_times);
   if (options.names) out.names = static_cast<u8>(*options.names);
+  out.page_cache = options.page_cache;
   out.valid_ns = static_cast<u64>(options.session.entry_valid.count());
   out.kernel_writeback = options.session.kernel_writeback;
   out.log_file = options.log_file;

@@ -9,6 +9,7 @@
 #include "app/mount/kernel_readahead.h"
 #include "app/mount/mount_caller.h"
 #include "app/mount/mount_commands.h"
+#include "app/mount/mount_page_cache.h"
 #include "app/mount/mount_paths.h"
 #include "app/mount/mount_successor.h"
 #include "app/mount/thread_states.h"
@@ -205,6 +206,12 @@ runtime::Task<void> poll_recovery(Mount& mount) {
   }
 }
 
+// The volume's policy may ask for more later, so this keeps looking.
+runtime::Task<void> report_page_cache_fallback(Mount& mount) {
+  while (!mount.session->stats().maps_direct_descriptors && !log_page_cache_fallback(mount))
+    co_await mount.reactor.env().executor().sleep(1s);
+}
+
 // If the statfs of umount(8) fails, it runs our helper, which must report the same error.
 runtime::Task<Result<void>> sync_for_umount8(Mount& mount) {
   const Result<void> synced = co_await sync_mount(mount).result();
@@ -216,6 +223,7 @@ void connect_session_options(Mount& mount) {
   access::fuse::SessionOptions& session = mount.options.session;
   if (!mount.sites) session.records = mount.recovery->records(0);
   session.isolate_for = mount.recovery->isolate_for();
+  session.page_cache = [&mount] { return wanted_page_cache(mount); };
   session.kernel_release = kernel_release();
   session.page_bytes = static_cast<u32>(::sysconf(_SC_PAGESIZE));
   session.kernel_checks_permissions = mount.options.mount.default_permissions;
@@ -337,6 +345,7 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
     start_watchdog(mount);
   }
   mount.background.spawn(poll_recovery(mount));
+  mount.background.spawn(report_page_cache_fallback(mount));
   runtime::Scope reporting(mount.reactor.env().executor());
   if (is_successor) {
     mount.unmounting.spawn(release_waiting_commands(mount));

@@ -46,7 +46,8 @@ struct MountDaemonOptions {
   bool squash_root = false;
   bool keep_removed = true;  // in the trash
   client::AccessTimes access_times = client::AccessTimes::relative;
-  std::optional<client::NameSync> names;  // empty: what the volume says
+  std::optional<client::NameSync> names;            // empty: what the volume says
+  std::optional<meta::PageCachePolicy> page_cache;  // likewise
   trace::ExportOptions tracing;
   std::string log_file, log_level, pid_file;  // for a process that takes the mount over
   std::optional<TakenMount> taken;            // from another process, instead of a new mount

@@ -101,6 +101,7 @@ const Setting kSettings[] = {
     {"no_idmap", [](MountSettings& s, const std::string&) { s.idmap = false; }},
     {"no_trash", [](MountSettings& s, const std::string&) { s.keep_removed = false; }},
     {"names", [](MountSettings& s, const std::string& value) { s.names = value; }},
+    {"page_cache", [](MountSettings& s, const std::string& value) { s.page_cache = value; }},
     {"uring", [](MountSettings& s, const std::string& value) { s.uring = value; }},
     {"recovery", [](MountSettings& s, const std::string& value) { s.recovery = value; }},
     {"fsname", [](MountSettings& s, const std::string& value) { s.shown_source = value; }},
@@ -205,7 +206,7 @@ Result<void> apply_mount_option(MountSettings& settings, const std::string& text
                           "close-to-open, kernel-tls, wait-for-users, passthrough-dir=, passthrough-size=, "
                           "no_idmap, kernel_writeback, uring=, cluster=, metrics=, cache=, dirty=, "
                           "transport=, rdma-provider=, rdma-encryption=, names=, recovery=, max_read=, "
-                          "attribute-cache=, attr_timeout=, entry_timeout=, "
+                          "page_cache=, attribute-cache=, attr_timeout=, entry_timeout=, "
                           "reactors=, cpus=, numa-nodes=, "
                           "cache-dir=, cache-size=, log-file=, failover=, failover-after=",
                           text));

@@ -35,6 +35,7 @@ struct MountSettings {
   std::string attribute_seconds;
   std::optional<std::string> passthrough_directory, passthrough_size;
   std::optional<std::string> failover, failover_after;
+  std::optional<std::string> page_cache;
   std::string names;     // names=
   std::string uring;     // uring=
   std::string recovery;  // recovery=

@@ -7,6 +7,7 @@
 #include "app/mount/client_metrics.h"
 #include "app/mount/mount_budgets.h"
 #include "app/mount/mount_commands.h"
+#include "app/mount/mount_page_cache.h"
 #include "app/mount/unmount_sync.h"
 #include "app/process/process.h"
 #include "app/process/transport.h"
@@ -106,6 +107,7 @@ MetricsPage::Parts metrics_parts(Mount& mount) {
     if (at->failover != nullptr) at->sites->collect(at->failover->failover_stats(), set);
     at->tracer.collect(set);
     collect_recovery(recovery_status(*at), set);
+    collect_page_cache(*at, set);
     collect_transport(at->reactor.env(), set);
   };
   // Several mounts on one machine are normal.

@@ -9,6 +9,7 @@
 #include "manage/audit/changes.h"
 #include "manage/core/retention_admin.h"
 #include "manage/core/volume_stepwise.h"
+#include "meta/level.h"
 #include "meta/open_audit.h"
 #include "site/catalog.h"
 
@@ -62,6 +63,10 @@ runtime::Task<Result<InfoOfVolumes>> read_policies(cluster::Router& router) {
       out[volume].cache = policy;
       out[volume].tier.use = meta::TierUse::off;
     }
+  const auto page_caches = co_await router.call(ShardId{0}, meta::ListPageCachePolicies()).result();
+  if (!page_caches && page_caches.error().code != Errc::unsupported) co_return fail(page_caches.error());
+  if (page_caches)
+    for (const auto& [volume, policy] : page_caches->volumes) out[volume].page_cache = policy;
   for (const auto& row : co_await read_snapshot_summary(router)) out[row.volume].snapshots = row.schedule;
   for (const meta::Feed& each : co_await read_feeds(router)) {
     out[each.volume].feed_seconds = each.retention_seconds;
@@ -82,6 +87,17 @@ runtime::Task<Result<VolumeInfo>> describe_volume(cluster::Router& router, std::
   VolumeInfo info = (co_await read_policies(router))[volume.id];
   info.volume = volume;
   co_return info;
+}
+
+// An older leader would ignore the policy, and so would the single commands below level 4.
+runtime::Task<Result<void>> check_page_cache_known(cluster::Router& router,
+                                                   std::optional<meta::PageCachePolicy> wanted) {
+  if (wanted.value_or(meta::PageCachePolicy::readers) == meta::PageCachePolicy::readers)
+    co_return Result<void>();
+  const auto known = co_await router.call(ShardId{0}, meta::ListPageCachePolicies()).result();
+  if (known) co_return Result<void>();
+  if (known.error().code != Errc::unsupported) co_return fail(known.error());
+  co_return fail(Errc::unsupported, fmt::format("page-cache cannot be set yet: {}", meta::kNeedsLevel));
 }
 
 // Returns when every further change of the volume is in its feed, if it has one.
@@ -210,6 +226,7 @@ runtime::Task<Result<VolumeInfo>> create_volume(VolumeAdmin admin, std::string n
     co_return fail(Errc::invalid_argument,
                    "dedupe=tenant needs tenant=NAME, and excludes cache and tier=off");
   if (request.shares_key) change.dedupe = meta::Dedupe::volume;
+  co_await check_page_cache_known(admin.router, policy.set.page_cache);
   Result<meta::Volume> made = co_await admin.files.create_volume_with_policies(request).result();
   if (!made && made.error().code == Errc::unsupported)
     made = co_await create_volume_stepwise(admin, request).result();
@@ -223,6 +240,7 @@ runtime::Task<Result<VolumeInfo>> change_volume(VolumeAdmin admin, std::string n
                    "a volume's tenant and dedupe domain are fixed: create a new volume and copy the files");
   const VolumeInfo now = co_await describe_volume(admin.router, std::move(name));
   const meta::SetVolumePolicies request{now.volume.id, co_await policy.applied_to(now)};
+  co_await check_page_cache_known(admin.router, policy.set.page_cache);
   if (policy.set.audit == AuditPolicy::off) co_await record_last_changes(admin, now, "stays audited");
   const Result<meta::Nothing> done = co_await admin.router.call(ShardId{0}, request).result();
   if (!done && done.error().code != Errc::unsupported) co_return fail(done.error());

@@ -62,14 +62,14 @@ std::vector<LocalMount> ask_local_mounts(const cluster::ClusterMap& map) {
           {mount_point,
            {.survives = "nothing", .why = "an older release serves it: run `claudefs mount --replace`"}});
     else if (answer->survival->cluster == map.id || answer->survival->failover_cluster == map.id)
-      out.push_back({mount_point, *answer->survival});
+      out.push_back({mount_point, *answer->survival, answer->page_cache});
   }
   return out;
 }
 
 std::string local_mounts_text(const std::vector<LocalMount>& mounts) {
   std::string out;
-  for (const auto& [mount_point, survival] : mounts) {
+  for (const auto& [mount_point, survival, page_cache] : mounts) {
     out += fmt::format("mount {}: ", printable_path(mount_point));
     if (survival.survives == "everything")
       out += "survives the death of its process";
@@ -86,19 +86,25 @@ std::string local_mounts_text(const std::vector<LocalMount>& mounts) {
       out += fmt::format("; {} restart{}, last pause {} ms", survival.restarts,
                          survival.restarts == 1 ? "" : "s", survival.pause_ms);
     out += "\n";
+    if (page_cache && page_cache->used != page_cache->wanted)
+      out += fmt::format("  note: it has page-cache={} instead of {}: {}\n", printable_path(page_cache->used),
+                         printable_path(page_cache->wanted), kPageCacheFallback);
   }
   return out;
 }
 
 nlohmann::json local_mounts_json(const std::vector<LocalMount>& mounts) {
   nlohmann::json out = nlohmann::json::array();
-  for (const auto& [mount_point, survival] : mounts)
+  for (const auto& [mount_point, survival, page_cache] : mounts) {
     out.push_back({{"path", mount_point},
                    {"survives", survival.survives},
                    {"why", survival.why},
                    {"restarting", survival.is_restarting},
                    {"restarts", survival.restarts},
                    {"pause_seconds", static_cast<double>(survival.pause_ms) / 1000}});
+    if (page_cache)
+      out.back().update({{"page_cache", page_cache->used}, {"page_cache_wanted", page_cache->wanted}});
+  }
   return out;
 }
 

@@ -10,6 +10,7 @@
 
 #include "access/fuse/mount.h"
 #include "manage/local/mount_location.h"
+#include "manage/local/mount_page_cache.h"
 #include "manage/local/mount_survival.h"
 #include "manage/reports/flash_report.h"
 #include "manage/reports/quota_report.h"
@@ -61,9 +62,10 @@ struct MountAnswer {  // to a question of a user
   std::optional<search::ResultPage> search;
   std::optional<MountSurvival> survival;
   std::optional<MountLocation> location;
+  std::optional<MountPageCache> page_cache;  // with `survival`
   static auto fields(auto& self) {
     return field_list(self.code, self.error, self.trash, self.quota, self.flash, self.unmount_accepted,
-                      self.trace, self.search, self.survival, self.location);
+                      self.trace, self.search, self.survival, self.location, self.page_cache);
   }
 };
 struct AskedMount {

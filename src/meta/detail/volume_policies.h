@@ -14,6 +14,8 @@ Result<Nothing> apply_set_cache_policy(ApplyContext& context, const SetCachePoli
 Result<Nothing> apply_set_open_audit(ApplyContext& context, const SetOpenAudit& op);
 Result<Nothing> apply_set_redundancy(ApplyContext& context, const SetRedundancy& op);
 Result<Nothing> apply_set_tier_policy(ApplyContext& context, const SetTierPolicy& op);
+Result<void> apply_page_cache_policy(ApplyContext& context, VolumeId id, PageCachePolicy policy);
+void store_page_cache(ApplyContext& context, VolumeId volume, PageCachePolicy policy);  // tells no client
 namespace history {
 Result<Nothing> apply_set_schedule(ApplyContext& context, const SetSchedule& op);
 }

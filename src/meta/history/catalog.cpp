@@ -177,6 +177,7 @@ Result<Snapshot> apply_hold(ApplyContext& context, const HoldSnapshot& op) {
 void inherit_policies(ApplyContext& context, VolumeId source, const Volume& clone) {
   copy_domain_key(context, source, clone.id);
   inherit_tenant(context, source, clone.id);
+  store_page_cache(context, clone.id, page_cache_of(context, source));
   tell_shards(context, clone);
   if (const Redundancy redundancy = redundancy_of(context, source); redundancy.is_set())
     broadcast(context, TellRedundancy{clone.id, redundancy});

@@ -12,7 +12,7 @@
   X(changed_rows) X(clones) X(images) X(snapshot_catalog) X(snapshot_cuts) X(snapshot_queries) \
   X(feed_catalog) X(feed_log) X(feed_reads) \
   X(image_writes) X(replica_inodes) X(replica_lifecycle) X(replica_names) X(replica_reads) \
-  X(audit_log) X(open_audit) X(retention_policy) X(retention_requests) X(tenant_space) X(volume_policies)
+  X(audit_log) X(open_audit) X(page_cache_policy) X(retention_policy) X(retention_requests) X(tenant_space) X(volume_policies)
 // clang-format on
 
 namespace claudefs::meta {

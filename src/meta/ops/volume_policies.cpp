@@ -44,6 +44,7 @@ Result<void> apply_policy_set(ApplyContext& context, const ApplyPolicies& part) 
   TRY(apply_feed_policies(context, volume->id, set));
   if (set.redundancy) TRY(apply_set_redundancy(context, {volume->name, *set.redundancy}));
   if (set.tier) TRY(apply_set_tier_policy(context, {volume->name, *set.tier}));
+  if (set.page_cache) TRY(apply_page_cache_policy(context, volume->id, *set.page_cache));
   if (set.retention) TRY(apply_retention_policy(context, volume->id, *set.retention));
   return {};
 }

@@ -81,7 +81,7 @@ Result<MountedVolume> read_volume(const ReadContext& context, const FindMountedV
   std::optional<Volume> volume = find_volume(context, op.name);
   if (!volume || volume->state != VolumeState::active) return no_such_volume(context, op.name);
   return MountedVolume{*volume, tenant_of(context, volume->id), audits_opens(context, volume->id),
-                       feed::is_in_catalog(context, volume->id)};
+                       feed::is_in_catalog(context, volume->id), page_cache_of(context, volume->id)};
 }
 
 Result<void> check_cache_volume(const Volume& volume) {
@@ -193,6 +193,7 @@ Result<PurgeVolumeReply> apply_purge_volume(ApplyContext& context, const PurgeVo
   if (op.nothing_left) {
     context.remove(volume_purge_key(op.volume));
     forget_redundancy(context, op.volume);
+    store_page_cache(context, op.volume, PageCachePolicy::readers);
     context.emit(ShardId{0}, VolumeGone{op.volume, context.shard()});
   }
   return PurgeVolumeReply{false};

@@ -7,6 +7,7 @@
 #include "meta/allowance.h"
 #include "meta/get_files.h"
 #include "meta/lease_operations.h"
+#include "meta/lock_holder.h"
 #include "meta/nfs_locks.h"
 #include "meta/quota.h"
 #include "meta/removed_quotas.h"
@@ -138,6 +139,8 @@ Result<void> check_rights(const net::Subject& from, const OperationTable& table,
     return fail(Errc::read_only, fmt::format("client {} may only read", rights.name));
   if (request.kind == OpenSession::kKind) return open_within(rights, request);
   if (request.kind == ReadQueue::kKind) return check_queue_read(rights, request);
+  if (request.kind == NameLockHolder::kKind && !rights.may_mount(volume_of(request.id.session)))
+    return fail(Errc::access_denied, fmt::format("client {} may not use this volume", rights.name));
   if (request.kind == RestoreQuota::kKind) return confine_quota_restore(rights, request);
   if (request.kind == ListVolumes::kKind && !rights.volumes.empty())
     return fail(Errc::access_denied,
@@ -178,6 +181,7 @@ void hide_other_volumes(const net::Subject& from, u16 kind, cluster::ShardReply&
 void open_to_clients(OperationTable& table) {
   table.open_to_clients(ClientUse::open, {OpenSession::kKind, FindVolume::kKind, ListVolumes::kKind,
                                           ShardUsage::kKind, ReadQueue::kKind});
+  table.open_to_clients(ClientUse::read, {NameLockHolder::kKind});
   // NoteAccessed sets only times, and never back.
   table.open_to_clients(
       ClientUse::read,

@@ -6,6 +6,7 @@
 #include "meta/detail/locks.h"
 #include "meta/detail/records.h"
 #include "meta/history/commands.h"
+#include "meta/lock_holder.h"
 #include "meta/ops/recovery_directories.h"
 #include "meta/replay.h"
 #include "meta/session_routes.h"
@@ -308,7 +309,7 @@ bool LeaseKeeper::serves(u16 kind) {
          kind == AcquireFree::kKind || kind == ReclaimLeases::kKind || kind == SetLock::kKind ||
          kind == WaitForLock::kKind || kind == ResumeSession::kKind || kind == DetachSession::kKind ||
          kind == FlushClients::kKind || kind == ResumeClients::kKind || kind == AcquireRanges::kKind ||
-         kind == CommitShownTime::kKind;
+         kind == CommitShownTime::kKind || kind == NameLockHolder::kKind;
 }
 
 runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
@@ -330,6 +331,8 @@ runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
       return acquire_ranges(std::move(request));
     case CommitShownTime::kKind:
       return commit_shown_time(std::move(request));
+    case NameLockHolder::kKind:
+      return name_lock_holder(std::move(request));
     case ReclaimLeases::kKind:
       return reclaim(std::move(request));
     case FlushClients::kKind:

@@ -140,6 +140,8 @@ class LeaseKeeper {
   runtime::Task<Result<Buffer>> set_lock(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> wait_for_lock(cluster::ShardRequest request);
 
+  runtime::Task<Result<Buffer>> name_lock_holder(cluster::ShardRequest request);  // lease_lock_holder.cpp
+
   runtime::Task<Result<Buffer>> acquire_ranges(cluster::ShardRequest request);
   runtime::Task<Result<bool>> recall_for_range(LedPtr led, SessionId session, InodeId inode,
                                                ByteRange needed);

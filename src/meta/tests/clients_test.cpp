@@ -153,6 +153,8 @@ TEST_F(Guard, a_volume_that_was_not_given_stays_closed) {
   EXPECT_TRUE(check(rights, in_volume_3, Lookup{kRootInode, "x"}).has_value());
   EXPECT_EQ(check(rights, in_volume_4, Lookup{kRootInode, "x"}).error().code, Errc::access_denied);
   EXPECT_EQ(check(rights, SessionId{}, Lookup{kRootInode, "x"}).error().code, Errc::access_denied);
+  EXPECT_TRUE(check(rights, in_volume_3, NameLockHolder{}).has_value());
+  EXPECT_EQ(check(rights, in_volume_4, NameLockHolder{}).error().code, Errc::access_denied);
   OpenSession open;
   open.volume = VolumeId{3};
   EXPECT_TRUE(check(rights, {}, open).has_value());

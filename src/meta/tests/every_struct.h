@@ -28,6 +28,7 @@
 #include "meta/history/rows.h"
 #include "meta/lease_operations.h"
 #include "meta/level.h"
+#include "meta/lock_holder.h"
 #include "meta/metadata_space.h"
 #include "meta/mounted_volume.h"
 #include "meta/move_directory.h"
@@ -82,7 +83,7 @@
   X(AppendAudit) X(ReadAudit) X(TrimAudit) X(SetOpenAudit) X(GetOpenAudit) X(RecordOpen) \
   X(SetRetention) X(SetRetentionPolicy) X(ListRetention) X(retention::AdvanceRetention) \
   X(SetFeed) X(StartFeed) X(ListFeeds) X(UpdateConsumer) X(FeedStatus) X(ReadFeed) X(FindPastNames) X(TellFeed) X(TrimFeed) \
-  X(CreateVolumeWithPolicies) X(SetVolumePolicies) X(SetSnapshotLimit) X(NoteSnapshotSpace) X(ListSnapshotSpace) \
+  X(CreateVolumeWithPolicies) X(SetVolumePolicies) X(ListPageCachePolicies) X(SetSnapshotLimit) X(NoteSnapshotSpace) X(ListSnapshotSpace) \
   X(SetQos) X(CreateTenant) X(DeleteTenant) X(ListTenants) X(CreateTenantVolume) X(NameTenant) X(TenantVolume) \
   X(CreateSnapshot) X(FindSnapshot) X(ListSnapshots) X(DeleteSnapshots) X(HoldSnapshot) X(SetSchedule) X(CreateClone) \
   X(ListClones) X(SummarizeSnapshots) X(ReadSnapshot) X(ListChangedInodes) X(DescribeInodes) X(MeasureSnapshots) X(CloneProgress) X(WriteThrough) \
@@ -96,7 +97,7 @@
   X(MakeQuotaDirectory) X(LimitSubject) X(ChargeInode) X(NestQuota) X(ChargeTrees) X(CountDirectory) \
   X(QuotaGranted) X(QuotaMoved) X(GrantQuota) X(AskQuota) X(ReturnQuota) X(MarkSoft) X(ReadQuotaRow) \
   X(PurgeInodes) X(PurgeExtents) X(Expire) X(RewriteContents) X(Format) X(AdmitSession) X(AttachSession) \
-  X(ReserveShare) X(CheckShare) X(DetachLocks) \
+  X(NameLockHolder) X(ReserveShare) X(CheckShare) X(DetachLocks) \
   X(FenceSession) X(FreeLeftLocks) X(AcquireLease) X(AcquireFree) X(AcquireRanges) X(ReclaimLeases) X(SetLock) X(TestLock) X(WaitForLock) X(KeepAlive) \
   X(RecallIdle) X(ShareDirectory) X(CommitShownTime) X(ReclaimSharedLeases) \
   X(Recall) X(LockReleased) X(LeaderChanged) X(ListVolumes) X(FindVolume) X(CreateVolume) X(SetVolume) \

@@ -7,6 +7,7 @@
 #include "meta/audit_log.h"
 #include "meta/exports.h"
 #include "meta/level.h"
+#include "meta/mounted_volume.h"
 #include "meta/open_audit.h"
 #include "meta/tenants.h"
 #include "meta/tests/cluster.h"
@@ -100,6 +101,30 @@ TEST(VolumePolicies, a_consumer_of_a_new_feed_begins_at_its_start) {
   ASSERT_TRUE(cluster.call(kRecords, SetVolumePolicies{kDefaultVolume, {.index = true}}));
   EXPECT_EQ(cluster.call(kRecords, StartFeed{kDefaultVolume, Hlc{77}})->consumers.at(kIndexConsumer).cursor,
             FeedCursor::after(Hlc{77}));
+}
+
+TEST(VolumePolicies, page_cache_needs_its_level_and_ends_with_the_volume) {
+  Cluster cluster(1, 2, 1);
+  raise_level(cluster, kPageCacheLevel - 1);
+  const Volume volume = cluster.call(kRecords, CreateVolume{"v"}).value();
+  const auto set = [&](PageCachePolicy policy) {
+    return code_of(cluster.call(kRecords, SetVolumePolicies{volume.id, {.page_cache = policy}}));
+  };
+  const auto mounted = [&] { return cluster.call(kRecords, FindMountedVolume{{"v"}}).value(); };
+  EXPECT_EQ(set(PageCachePolicy::all), Errc::unsupported);
+  EXPECT_EQ(set(PageCachePolicy::readers), Errc::ok);
+  EXPECT_EQ(mounted().version, volume.version);
+  EXPECT_EQ(code_of(cluster.call(kRecords, ListPageCachePolicies{})), Errc::unsupported);
+
+  raise_level(cluster, kPageCacheLevel);
+  EXPECT_EQ(set(static_cast<PageCachePolicy>(3)), Errc::invalid_argument);
+  EXPECT_EQ(set(PageCachePolicy::all), Errc::ok);
+  EXPECT_EQ(mounted().page_cache, PageCachePolicy::all);
+  EXPECT_GT(mounted().version, volume.version);
+  EXPECT_EQ(cluster.call(kRecords, ListPageCachePolicies{})->volumes.size(), 1u);
+  ASSERT_TRUE(cluster.call(kRecords, DeleteVolume{"v"}));
+  cluster.run_for(30s);
+  EXPECT_TRUE(cluster.call(kRecords, ListPageCachePolicies{})->volumes.empty());
 }
 
 TEST(VolumeNames, exports_do_not_pass_to_the_next_volume) {

@@ -52,6 +52,7 @@ struct Context {
   RenamedDentries renamed{env, fs, dentries, places};
   CachedOwners owners{env};
   std::unique_ptr<OpenModes> passthrough{};  // null unless it was requested
+  u64 random_id = env.random().next();       // tells this process from those of other mounts
   // The kernel holds the directory, and perhaps not in `parent`.
   bool may_be_elsewhere(InodeId directory, InodeId parent) const {
     const std::optional<Place> known = places.of(directory);

@@ -1,5 +1,6 @@
 #include <fcntl.h>
 
+#include "access/fuse/detail/sqlite_wal.h"
 #include "access/fuse/verbs/verbs.h"
 
 namespace claudefs::access::fuse::verbs {
@@ -47,7 +48,7 @@ Task<Result<Reply>> setlk(Context& context, Request request) {
     co_await context.fs.unlock(handle, lock_of(in));
     co_return Reply{};
   }
-  const bool held = co_await context.fs.set_lock(handle, lock_of(in));
+  const bool held = co_await detail::set_lock_guarding_wal(context, request.node(), handle, lock_of(in));
   if (!held) co_return Reply::with_error(EAGAIN);
   co_return co_await granted(context, handle);
 }

@@ -139,6 +139,7 @@ SessionStats Proxy::stats() const {
     sum.interrupted += stats.interrupted;
     sum.over_uring |= stats.over_uring;
     sum.allows_idmap |= stats.allows_idmap;
+    sum.maps_direct_descriptors |= stats.maps_direct_descriptors;
   }
   return sum;
 }
