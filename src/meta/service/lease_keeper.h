@@ -164,6 +164,8 @@ class LeaseKeeper {
   runtime::Task<Result<Buffer>> keep_lock_places(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> list_locks(cluster::ShardRequest request);  // lease_lock_list.cpp
 
+  runtime::Task<Result<Buffer>> name_lock_holder(cluster::ShardRequest request);  // lease_lock_holder.cpp
+
   runtime::Task<Result<Buffer>> acquire_ranges(cluster::ShardRequest request);
   runtime::Task<Result<bool>> recall_for_range(LedPtr led, SessionId session, InodeId inode,
                                                ByteRange needed);

@@ -51,6 +51,7 @@ struct Context {
   // KernelInode::voidings when a thread's request was refused with ESTALE for new permissions.
   std::map<std::pair<InodeId, u32>, u32> permission_retries{};
   std::unique_ptr<OpenModes> passthrough{};  // null unless it was requested
+  u64 random_id = env.random().next();       // tells this process from those of other mounts
   // The kernel holds the directory, and perhaps not in `parent`.
   bool may_be_elsewhere(InodeId directory, InodeId parent) const {
     const std::optional<Place> known = places.of(directory);
