@@ -293,6 +293,15 @@ components:
         redundancy: {$ref: "#/components/schemas/Redundancy"}
         counts: {$ref: "#/components/schemas/Counts"}
         alerts: {type: array, items: {type: string}}
+        expiries: {type: array, items: {$ref: "#/components/schemas/Expiry"}}
+    Expiry:
+      type: object
+      description: The first certificate or token of a kind to expire.
+      required: [kind, name, expires]
+      properties:
+        kind: {type: string, enum: [client_certificate, server_certificate, join_token, api_token]}
+        name: {type: string}
+        expires: {type: integer}
     Space:
       type: object
       required: [logical, stored, raw_used, raw_total, reduction, trashed]
@@ -1153,6 +1162,7 @@ components:
         token: {type: string}
         minutes: {type: integer}
         address: {type: string}
+        machines: {type: integer, description: Only for a token with networks}
     NewVolumeToken:
       allOf:
         - {$ref: "#/components/schemas/NewToken"}
@@ -1163,12 +1173,15 @@ components:
             addresses: {type: array, items: {type: string}, description: Of all nodes that are up}
     Token:
       type: object
-      required: [id, kind, name, expires]
+      required: [id, kind, name, expires, machines, enrolled, networks]
       properties:
         id: {type: string}
         kind: {type: string, enum: [client, node]}
         name: {type: string}
         expires: {type: integer}
+        machines: {type: integer, description: How many addresses may use it}
+        enrolled: {type: integer, description: How many have}
+        networks: {type: array, items: {type: string}, description: Empty for a single-use token}
     Export:
       description: The path is /VOLUME or /VOLUME/DIRECTORY. The rest are the options of `claudefs export add`.
       type: object

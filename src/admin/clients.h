@@ -12,6 +12,7 @@
 #include "meta/clients.h"
 #include "meta/lease_operations.h"
 #include "meta/rights.h"
+#include "net/server_control.h"
 
 namespace claudefs::admin {
 
@@ -30,6 +31,10 @@ struct ConnectedSession : meta::AskSessions::Session {
 };
 // Merges what the nodes that answer know.
 runtime::Task<std::map<SessionId, ConnectedSession>> list_sessions(Cluster cluster);
+// Processes without a session, such as management gateways, that lack TLS or run another release than the
+// node that they are connected to. One connection stands for all of a host and release.
+runtime::Task<std::vector<net::ConnectionInfo>> list_outdated_connections(
+    Cluster cluster, std::map<SessionId, ConnectedSession> sessions);
 std::string volume_of_session(SessionId session, const VolumeNames& names);
 nlohmann::json session_json(const ConnectedSession& session, const VolumeNames& names);
 // `session` is hexadecimal. Errors: not_found.
@@ -52,5 +57,7 @@ nlohmann::json enrolled_json(const meta::EnrolledClient& client, const VolumeNam
 runtime::Task<Result<meta::EnrolledClient>> revoke_client(Cluster cluster, std::string client);
 runtime::Task<Result<meta::EnrolledClient>> set_client_rights(cluster::Router& router, std::string client,
                                                               RightsRequest request);
+// Returns the numbers of the clients of this name that were not revoked before.
+runtime::Task<Result<std::vector<u64>>> revoke_clients_named(Cluster cluster, std::string name);
 
 }  // namespace claudefs::admin

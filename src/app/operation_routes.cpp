@@ -1,6 +1,7 @@
 #include "app/operation_routes.h"
 
 #include "manage/describe.h"
+#include "manage/value_warnings.h"
 
 namespace claudefs::app {
 namespace {
@@ -33,6 +34,9 @@ web::Route route_of(const Operation& operation, Context* context) {
       route.parameters.push_back(argument.field());
     if (is_irreversible || argument.is_restriction) route.restrictions.push_back(argument.field());
   }
+  Arguments fields = operation.arguments;
+  std::erase_if(fields, [](const Argument& argument) { return !argument.in_request; });
+  route.warnings = std::bind_front(value_warnings, std::move(fields));
   return route;
 }
 

@@ -17,6 +17,7 @@ struct Argument {
   enum class Type : u8 { text, secret, texts, flag, number, count, size, decimal };
   using Parse = Result<u64> (*)(const Argument&, std::string_view text);
   using Check = Result<void> (*)(std::string_view text);
+  using Doubt = std::string (*)(std::string_view text);  // returns a warning, or ""
 
   Argument required() const { return with(&Argument::is_required, true); }
   Argument named(std::string_view name) const { return with(&Argument::field_name, name); }
@@ -35,6 +36,8 @@ struct Argument {
   // Without it, the act is wider, and what it deletes or exposes cannot be taken back. A request therefore
   // fails if it is empty, or misplaced in the query.
   Argument restricts() const { return with(&Argument::is_restriction, true); }
+  // Sizes, rates, hours and days have their own: manage/value_warnings.h.
+  Argument doubted_by(Doubt function) const { return with(&Argument::doubt, function); }
   Argument as_subject() const { return with(&Argument::is_subject, true); }
 
   // These concern only the command line.
@@ -65,11 +68,14 @@ struct Argument {
   u64 min = 0, max = INT64_MAX;
   Parse parse = nullptr;
   Check check = nullptr;
+  Doubt doubt = nullptr;
   bool in_command = true, in_request = true, for_tenants = true;
   bool is_subject = false;  // it is Call::id, and the {segment} of the route
   bool is_required = false, is_policy = false, is_restriction = false;
   bool allows_empty = false, has_variable = false, takes_one_word = false, splits_at_commas = false;
 };
+
+std::string doubt_months(std::string_view text);  // for a text with a time that may be months long
 
 namespace arg {
 using Name = std::string_view;

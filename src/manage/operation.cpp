@@ -9,6 +9,7 @@
 #include "manage/audit/commands.h"
 #include "manage/local/ask.h"
 #include "manage/tenancy.h"
+#include "manage/value_warnings.h"
 
 namespace claudefs::manage {
 namespace {
@@ -36,7 +37,20 @@ Result<std::string> consequence_of(const Operation& operation, const Call& call,
   return fmt::format("{}: {}", line, operation.warning);
 }
 
+void print_value_warnings(const Operation& operation, const Call& call, const Json& typed) {
+  Json given = call.body;
+  for (const Argument& argument : operation.arguments)  // the body has numbers without their units
+    if (const std::string name(argument.name());
+        argument.in_command && argument.type != Argument::Type::texts && typed.contains(name))
+      given[argument.field()] = typed[name];
+  Arguments options = operation.arguments;
+  std::erase_if(options, [](const Argument& argument) { return !argument.in_command; });
+  for (const std::string& warning : value_warnings(options, given))
+    fmt::print(stderr, "claudefs: warning: {}\n", warning);
+}
+
 Result<void> execute_command(const Operation& operation, Console& console, Call call, const Json& typed) {
+  print_value_warnings(operation, call, typed);
   if (operation.prepare != nullptr) TRY(operation.prepare(console, call));
   // Before there is a session, which would expire while the question waits.
   TRY_ASSIGN(const std::string consequence, consequence_of(operation, call, typed));

@@ -5,10 +5,13 @@
 #include <optional>
 
 #include "meta/clients.h"
+#include "meta/shared_tokens.h"
 
 namespace claudefs::meta {
 
-struct ListJoinTokens {  // query: the unused tokens, including expired ones
+std::string join_token_id(const TokenHash& hash);  // for people
+
+struct ListJoinTokens {  // query: the unused and the shared tokens, including expired ones
   static constexpr u16 kKind = 0x01c5;
   struct Row {
     TokenHash hash{};
@@ -19,12 +22,13 @@ struct ListJoinTokens {  // query: the unused tokens, including expired ones
   };
   struct Reply {
     std::vector<Row> tokens;
-    static auto fields(auto& self) { return field_list(self.tokens); }
+    std::vector<SharedToken> shared = {};  // more about those of `tokens` that are shared
+    static auto fields(auto& self) { return field_list(self.tokens, self.shared); }
   };
   std::optional<TokenHash> only;
   static auto fields(auto& self) { return field_list(self.only); }
 };
-// Level 3. It may be repeated. invalid_argument: the token has been used
+// Level 3. It may be repeated. invalid_argument: a single-use token has been used
 struct CancelJoinToken {
   static constexpr u16 kKind = 0x01c6;
   using Reply = Nothing;

@@ -6,6 +6,7 @@
 #include <openssl/rand.h>
 #include <openssl/x509v3.h>
 
+#include <algorithm>
 #include <charconv>
 
 #include "base/buffer.h"
@@ -14,6 +15,7 @@
 #include "net/detail/openssl.h"
 #include "net/next_authority.h"
 #include "net/self_signed.h"
+#include "net/validity.h"
 
 namespace claudefs::net {
 namespace {
@@ -93,7 +95,8 @@ WallTime read_time(const ASN1_TIME* field) {
   const std::unique_ptr<ASN1_TIME, detail::Freed<ASN1_TIME_free>> epoch(ASN1_TIME_set(nullptr, 0));
   int days = 0, seconds = 0;
   if (ASN1_TIME_diff(&days, &seconds, epoch.get(), field) != 1) return {};
-  return {(std::int64_t{86'400} * days + seconds) * kSecond};
+  constexpr int kMaxDays = 100'000;  // more would overflow, and the year 9999 is a usual "never"
+  return {(std::int64_t{86'400} * std::clamp(days, -kMaxDays, kMaxDays) + seconds) * kSecond};
 }
 
 void extend(X509* certificate, int what, const char* value) {
@@ -267,6 +270,11 @@ Credentials make_self_signed(const std::vector<std::string>& hosts) {
   add_names(made.get(), names);
   const std::string certificate = signed_by(key.get(), made.get());
   return {certificate, private_pem(key.get()), certificate};
+}
+
+Result<Validity> read_validity(const std::string& certificate) {
+  TRY_ASSIGN(const CertificatePtr parsed, detail::parse_certificate(certificate));
+  return Validity{read_time(X509_get0_notBefore(parsed.get())), read_time(X509_get0_notAfter(parsed.get()))};
 }
 
 std::string make_key() {

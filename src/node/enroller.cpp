@@ -11,6 +11,7 @@
 #include "meta/nodes.h"
 #include "meta/rights.h"
 #include "meta/volumes.h"
+#include "net/ip_network.h"
 #include "net/next_authority.h"
 
 namespace claudefs::node {
@@ -32,14 +33,33 @@ Result<void> check_token_kind(meta::Enrols enrols, const Enrol& message) {
                                               : "this token is for a client: `claudefs enroll`");
 }
 
-// A mistake must not use up the token.
-Task<Result<void>> check_before_use(meta::ShardService& service, Enrol message) {
+// As the connection shows it, so the machine cannot choose it. Empty if the connection has ended.
+std::string source_address_of(const net::Request& request) {
+  const std::shared_ptr<net::Channel> channel = request.channel.lock();
+  const std::string host = channel ? net::split_address(channel->peer_address()).host : "";
+  return host.substr(0, host.find('%'));  // without an IPv6 zone
+}
+
+// A mistake must not use up the token. Returns true if the token is shared.
+Task<Result<bool>> check_before_use(meta::ShardService& service, Enrol message) {
   if (!message.address.empty()) co_await cluster::check_address(message.address);
   const meta::ListJoinTokens ask{net::sha256(message.secret)};
   const auto found = co_await service.call_op(ShardId{0}, ask).result();
   if (!found && found.error().code != Errc::unsupported) co_return fail(found.error());
-  if (!found || found->tokens.empty()) co_return Result<void>();
-  co_return check_token_kind(found->tokens.front().enrols, message);
+  if (!found || found->tokens.empty()) co_return false;
+  co_await check_token_kind(found->tokens.front().enrols, message);
+  co_return !found->shared.empty();
+}
+
+Task<Result<meta::UseToken::Reply>> use_token(meta::ShardService& service, Enrol message,
+                                              std::string address) {
+  const meta::TokenHash hash = net::sha256(message.secret);
+  if (co_await check_before_use(service, message)) {
+    const meta::UseSharedToken ask{hash, address, message.host};
+    co_return co_await service.call_op(ShardId{0}, ask).result();
+  }
+  const meta::UseToken ask{hash, net::sha256(as_bytes(message.public_key)), message.host};
+  co_return co_await service.call_op(ShardId{0}, ask).result();
 }
 
 Task<Result<std::vector<std::string>>> allowed_volume_names(meta::ShardService& service, std::string text) {
@@ -53,14 +73,19 @@ Task<Result<std::vector<std::string>>> allowed_volume_names(meta::ShardService& 
 }
 
 // The machine has no credentials yet, so it cannot record this itself.
-Task<Result<void>> record_token_use(meta::ShardService& service, Enrol message, meta::UseToken::Reply use) {
+Task<Result<void>> record_token_use(meta::ShardService& service, Enrol message, meta::UseToken::Reply use,
+                                    std::string source) {
   constexpr std::size_t kMaxNameBytes = 300;
   const bool is_node = use.enrols == meta::Enrols::node;
   const nlohmann::json arguments =
       is_node ? nlohmann::json{{"address", message.address.substr(0, kMaxNameBytes)}}
               : nlohmann::json{{"client", use.client},
+                               {"source", source},
                                {"name", meta::parse_rights(use.rights).value_or(meta::Rights()).name}};
-  const nlohmann::json record{{"id", hex_text(net::sha256(message.secret)).substr(0, 16)},
+  // It begins with the token's ID, and differs between the uses of a shared one.
+  const std::string id = meta::join_token_id(net::sha256(message.secret)) +
+                         hex_text(net::sha256(as_bytes(message.public_key))).substr(0, 8);
+  const nlohmann::json record{{"id", id},
                               {"time", service.env().wall_now().ns / 1'000'000'000},
                               {"user", "token"},
                               {"from", message.host.substr(0, kMaxNameBytes)},
@@ -78,8 +103,11 @@ Task<Result<void>> record_token_use(meta::ShardService& service, Enrol message, 
 }  // namespace
 
 void Enroller::answer(net::MethodTable& methods) {
-  methods.on<Enrol>([this](Enrol message, const net::Request&) { return enrol(std::move(message)); },
-                    Subject::Kind::guest);
+  methods.on<Enrol>(
+      [this](Enrol message, const net::Request& request) {
+        return enrol(std::move(message), source_address_of(request));
+      },
+      Subject::Kind::guest);
   methods.on<RenewCertificate>(
       [this](RenewCertificate message, const net::Request& request) {
         return renew(std::move(message), request.from);
@@ -94,15 +122,12 @@ Result<net::Credentials> Enroller::certify(const std::string& public_key, const 
       net::Validity{{now - kClocksDiffer}, {now + cluster::kCertificateHolds.count() * kDay}});
 }
 
-Task<Result<TypedReply<Enrol::Reply>>> Enroller::enrol(Enrol message) {
+Task<Result<TypedReply<Enrol::Reply>>> Enroller::enrol(Enrol message, std::string address) {
   // A holder of the old secret could create a token, and would get the new one.
   if (!message.address.empty() && !ClusterSecrets(parts_.spec.secret).next().empty())
     co_return fail(Errc::access_denied,
                    "no node can join while the cluster's secret is being replaced: finish that first");
-  co_await check_before_use(parts_.service, message);
-  const meta::UseToken ask{net::sha256(message.secret), net::sha256(as_bytes(message.public_key)),
-                           message.host};
-  const meta::UseToken::Reply use = co_await parts_.service.call_op(ShardId{0}, ask);
+  const meta::UseToken::Reply use = co_await use_token(parts_.service, message, address);
   const bool is_node = use.enrols == meta::Enrols::node;
   co_await check_token_kind(use.enrols, message);
   TypedReply<Enrol::Reply> out;
@@ -129,7 +154,7 @@ Task<Result<TypedReply<Enrol::Reply>>> Enroller::enrol(Enrol message) {
     for (const cluster::NodeEntry& node : parts_.nodes().nodes)
       reply.nodes.push_back({node.id, node.address, node.rack});
   }
-  co_await record_token_use(parts_.service, message, use);
+  co_await record_token_use(parts_.service, message, use, address);
   reply.cluster = parts_.spec.id;
   reply.name = parts_.spec.name;
   reply.shards = parts_.spec.shards;

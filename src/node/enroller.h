@@ -23,7 +23,8 @@ class Enroller {
   void answer(net::MethodTable& methods);
 
  private:
-  runtime::Task<Result<net::TypedReply<cluster::Enrol::Reply>>> enrol(cluster::Enrol message);
+  runtime::Task<Result<net::TypedReply<cluster::Enrol::Reply>>> enrol(cluster::Enrol message,
+                                                                      std::string address);
   runtime::Task<Result<net::TypedReply<cluster::RenewCertificate::Reply>>> renew(
       cluster::RenewCertificate message, std::shared_ptr<const net::Subject> from);
   Result<net::Credentials> certify(const std::string& public_key, const net::Subject& subject) const;

@@ -348,13 +348,27 @@ Task<Result<Buffer>> NodeKeeper::revoke_client(ShardId shard, Buffer body) {
   const meta::ListClients::Reply all = co_await service_.call_op(shard, meta::ListClients{op.client - 1});
   if (op.client == 0 || all.clients.empty() || all.clients.front().id != op.client)
     co_return fail(Errc::not_found, fmt::format("no client {} was ever enrolled", op.client));
+  co_return co_await revoke(shard, std::vector<u64>(1, op.client)).result();
+}
+
+Task<Result<Buffer>> NodeKeeper::revoke_clients(ShardId shard, Buffer body) {
+  meta::RevokeClients op = co_await wire::decode<meta::RevokeClients>(body);
+  if (std::ranges::count(op.clients, 0) != 0)
+    co_return fail(Errc::not_found, "no client 0 was ever enrolled");
+  co_return co_await revoke(shard, std::move(op.clients)).result();
+}
+
+// A revocation lasts while the client's certificate holds, and while its token could give it another.
+Task<Result<Buffer>> NodeKeeper::revoke(ShardId shard, std::vector<u64> clients) {
   const u64 now = static_cast<u64>(service_.env().wall_now().ns / 1'000'000'000);
+  const u64 certificates_end = now + static_cast<u64>(std::chrono::seconds(cluster::kCertificateHolds) / 1s);
   co_return co_await edit_map(shard, [&](NodeMap& map) {
-    // Whose certificate has ended by now cannot come in anyway.
     std::erase_if(map.revoked, [now](const NodeMap::Revoked& each) { return each.until < now; });
-    if (!map.is_revoked(op.client))
-      map.revoked.push_back(
-          {op.client, now + static_cast<u64>(std::chrono::seconds(cluster::kCertificateHolds) / 1s)});
+    for (const u64 client : clients) {
+      if (map.is_revoked(client)) continue;
+      const u64 token_ends = meta::end_of_shared_token(service_.machine(shard)->reader(), client);
+      map.revoked.push_back({client, std::max(certificates_end, token_ends)});
+    }
   }).result();
 }
 
@@ -425,6 +439,9 @@ void register_node_keeper(meta::ShardService& service, std::shared_ptr<cluster::
   });
   service.add_procedure(meta::RevokeClient::kKind, [keeper](ShardId shard, cluster::RequestId, Buffer body) {
     return keeper->revoke_client(shard, std::move(body));
+  });
+  service.add_procedure(meta::RevokeClients::kKind, [keeper](ShardId shard, cluster::RequestId, Buffer body) {
+    return keeper->revoke_clients(shard, std::move(body));
   });
   service.add_procedure(meta::SetClientRights::kKind,
                         [keeper](ShardId shard, cluster::RequestId, Buffer body) {

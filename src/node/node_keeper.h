@@ -22,12 +22,13 @@ class NodeKeeper {
   NodeKeeper(meta::ShardService& service, std::shared_ptr<cluster::NodeList> nodes, Sight sight)
       : service_(service), nodes_(std::move(nodes)), sight_(std::move(sight)) {}
 
-  runtime::Task<void> keep(ShardId shard);                                  // a leader task
-  runtime::Task<Result<Buffer>> add_node(ShardId shard, Buffer body);       // meta::AddNode
-  runtime::Task<Result<Buffer>> remove_node(ShardId shard, Buffer body);    // meta::RemoveNode
-  runtime::Task<Result<Buffer>> drain_node(ShardId shard, Buffer body);     // meta::DrainNode
-  runtime::Task<Result<Buffer>> maintain_node(ShardId shard, Buffer body);  // meta::MaintainNode
-  runtime::Task<Result<Buffer>> revoke_client(ShardId shard, Buffer body);  // meta::RevokeClient
+  runtime::Task<void> keep(ShardId shard);                                   // a leader task
+  runtime::Task<Result<Buffer>> add_node(ShardId shard, Buffer body);        // meta::AddNode
+  runtime::Task<Result<Buffer>> remove_node(ShardId shard, Buffer body);     // meta::RemoveNode
+  runtime::Task<Result<Buffer>> drain_node(ShardId shard, Buffer body);      // meta::DrainNode
+  runtime::Task<Result<Buffer>> maintain_node(ShardId shard, Buffer body);   // meta::MaintainNode
+  runtime::Task<Result<Buffer>> revoke_client(ShardId shard, Buffer body);   // meta::RevokeClient
+  runtime::Task<Result<Buffer>> revoke_clients(ShardId shard, Buffer body);  // meta::RevokeClients
   runtime::Task<Result<Buffer>> set_replicas(ShardId shard, Buffer body);
   runtime::Task<Result<Buffer>> require_tls(ShardId shard, Buffer body);    // meta::RequireTls
   runtime::Task<Result<Buffer>> set_data_path(ShardId shard, Buffer body);  // meta::SetDataPath
@@ -37,6 +38,7 @@ class NodeKeeper {
   runtime::Task<Result<void>> keep_once(ShardId shard);
   runtime::Task<Result<void>> take_off_empty(ShardId shard);
   runtime::Task<Result<void>> finish_pause(ShardId shard);
+  runtime::Task<Result<Buffer>> revoke(ShardId shard, std::vector<u64> clients);
   runtime::Task<bool> is_empty(NodeId node);
   runtime::Task<Result<void>> check_goes_without(NodeId node, std::vector<NodeId> maintained);
   Result<void> check_others(const cluster::NodeMap& map, NodeId node) const;

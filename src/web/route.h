@@ -51,6 +51,8 @@ struct Route {
   std::vector<std::string> parameters{};  // of its query. Others are ignored, with a warning
   // Except these, in any spelling: ignoring one would widen an act that cannot be undone.
   std::vector<std::string> restrictions{};
+  // About values that are accepted, but may be meant otherwise. It gets the query and the body as one object.
+  std::function<std::vector<std::string>(const Json& given)> warnings{};
 };
 
 // Returns the segment that stands for {}, or an empty string, if the path is the route's.

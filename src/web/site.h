@@ -30,6 +30,13 @@ class Site {
                                       SharedAuditLog* shared = nullptr);
   virtual ~Site() = default;
   virtual runtime::Task<http::Response> handle(http::Request request) = 0;
+
+  struct ExpiringToken {
+    std::string id, user;
+    i64 created = 0, expires = 0;
+  };
+  virtual runtime::Task<Result<std::vector<ExpiringToken>>>
+  expiring_tokens() = 0;  // the API tokens with an end
 };
 
 }  // namespace claudefs::web

@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from gateway import Gateway
-from lib import Done, Playground, Skip, call, check, claudefs, clean_environment, must, noise, wait_for
+from lib import (Done, Playground, Skip, call, check, claudefs, clean_environment, free_ports, must, noise, release,
+                 wait_for)
 from snapshot_tools import admin, audit_records, new_volume, refused
 
 SCENARIO = {"area": "admin", "limit": 500, "gate": True}
@@ -183,6 +184,57 @@ def clones(pg: Playground) -> None:
     admin(pg, "audit", "verify", "--file", export)
 
 
+def reused_audit_log(pg: Playground) -> None:
+    def change(name: str) -> None:
+        with pg.fresh_mount(volume="again") as top:
+            Path(top, name).mkdir()
+
+    admin(pg, "volume", "create", "again", "audit=on")
+    change("old")
+    admin(pg, "volume", "delete", "--purge", "again")
+    wait_for(lambda: admin(pg, "volume", "create", "again", "audit=on"), 60, "the name is free")
+    check("of a deleted volume" in admin(pg, "audit", "show", "again").err, "the old records pass for the new volume's")
+    change("new")
+    seen = [each["path"] if each["change"] != "new-volume" else "|" for each in audit_records(pg, "again")]
+    check(seen.count("|") == 1 and seen.index("/old") < seen.index("|") < seen.index("/new"), f"the log has {seen}")
+    shown = admin(pg, "audit", "show", "again", "--path", "/old")
+    check("another volume" in shown.out and not shown.err, f"a search prints {shown.out}{shown.err}")
+    if older := os.environ.get("CLAUDEFS_0_4_0"):
+        must([older, "audit", "show", "again", "--cluster", pg.cluster_file])
+
+
+def doubtful_values(pg: Playground) -> None:
+    check("create" not in admin(pg, "volume", "delete", "missing", code=1).err, "delete advises to create")
+    made = admin(pg, "volume", "create", "monthly", "snapshots=1w:4,1m:12", "--json")
+    check("1m means minutes" in made.err and "1m:12" in json.loads(made.out)["snapshots"], f"{made.out}{made.err}")
+    admin(pg, "volume", "set", "monthly", "snapshots=off")
+    check("not bits" in admin(pg, "qos", "set", "--volume", "monthly", "--max-read", "1Gb/s").err, "no warning")
+    check(listed(pg, "qos")["monthly"]["max_read"] == 1 << 30, "1Gb/s has changed its meaning")
+    refused(pg, "less than one byte", "quota", "set", "--volume", "monthly", "--bytes", "0.4")
+    said = admin(pg, "alert", "silence", "--kind", "node_dwon", "--for", "1m").err
+    check(said.count("\n") == 1 and "did you mean node_down?" in said, f"a mistyped kind gets {said!r}")
+    empty = Path(pg.work, "empty")
+    empty.mkdir()
+    said = must([claudefs(), "sync", "--bwlimit", "100Mb", f"{empty}/", f"{empty}.copy"]).err
+    check(said.count("not bits") == 1, f"sync says {said!r}")
+
+
+def older_gateway(pg: Playground) -> None:
+    """It has no session, but `client list` must show what keeps `cluster min-client` from working."""
+    older = release("CLAUDEFS_LATEST")
+    other = Playground(pg.work, "gateway", nodes=1, size="1GiB", mount=False).up().admit_older_clients()
+    with subprocess.Popen([older, "web", "--cluster", other.cluster_file, "--state", f"{pg.work}/web",
+                           "--listen", f"127.0.0.1:{free_ports(1)[0]}", "--metrics", "off",
+                           "--log-file", f"{pg.work}/web.log"]) as web:
+        try:
+            wait_for(lambda: "0.3.0" in admin(other, "client", "list").out, 30, "the gateway is listed")
+            refused(other, "client list", "cluster", "min-client", "0.4.0")
+        finally:
+            web.terminate()
+    wait_for(lambda: json.loads(admin(other, "client", "list", "--json").out)["outdated"] == [], 30, "an empty list")
+    other.destroy()
+
+
 def snapshot_space(pg: Playground) -> None:
     admin(pg, "tenant", "create", "t", "--bytes", "3MiB")
     top = Path(new_volume(pg, "churn", "tenant=t", "trash=off"))
@@ -227,7 +279,8 @@ def older_servers(work: str) -> None:
 def run(context: Any) -> None:
     pg = Playground(context.work, nodes=1, size="1GiB", trash_hours=1).up()
     pg.wait_level()
-    for step in (whole_policies, names, reused_names, trash, arguments, confirmations, clones, snapshot_space):
+    for step in (whole_policies, names, reused_names, trash, arguments, confirmations, clones, reused_audit_log,
+                 doubtful_values, older_gateway, snapshot_space):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=200)
     pg.fsck()

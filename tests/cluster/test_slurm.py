@@ -209,5 +209,6 @@ def inside(work):
 def run(context):
     if not all(map(shutil.which, ("slurmd", "slurmctld", "munged", "mpicc", "sudo"))):
         raise Skip("run tools/setup slurm")
-    must(["systemd-analyze", "verify", "--man=no", *Path(ROOT, "deploy/slurm").glob("*mount")])
+    must(["systemd-analyze", "verify", "--man=no", *Path(ROOT, "deploy/slurm").glob("*mount"),
+          Path(ROOT, "deploy/slurm/claudefs-enroll.service")])
     return sandbox.run_inside(context, __name__)

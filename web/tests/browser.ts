@@ -122,7 +122,7 @@ async function shoot(name: string) {
 async function fill(fields: Record<string, string>) {
   for (const [name, value] of Object.entries(fields)) {
     const type = await field(name).evaluate((input: HTMLInputElement) => (input.inputMode ? "number" : input.type));
-    if (!(await field(name).isVisible())) await page.getByText("More options").click();
+    if (!(await field(name).isVisible())) await page.getByText("More options", { exact: true }).click();
     const [number = "", unit] = value.split(" ");
     if (type === "select-one") await field(name).selectOption(value);
     else if (type === "checkbox") await field(name).setChecked(value === "on");
@@ -304,6 +304,18 @@ async function space() {
   await press("Inodes", card("Users"));
   await press("Inodes", card("Users"));
   await seeOrder("Users", ["daemon"]);
+}
+
+async function sharedToken() {
+  await visit("Access", "Clients");
+  await press("Enroll a client");
+  await fill({ name: "compute", networks: "10.1.0.0/16, fd00::/8", machines: "500", days: "365" });
+  await shoot("shared-token-dialog");
+  await confirm();
+  await see("works for 500 machines");
+  await press("Close");
+  await row(/client compute.*0 of 500.*10\.1\.0\.0\/16, fd00::\/8/).waitFor();
+  await shoot("shared-token");
 }
 
 async function clientsAndExports() {
@@ -913,7 +925,7 @@ const parts: Record<string, (() => Promise<void>)[]> = {
   outage: [outageInDarkModeAndOnAPhone],
   sites: [sitesAndConflicts, pairing, retention],
   tenants: [tenants, qosRules, tenantAdminInDarkModeOnAPhone],
-  forms: [amountsAreReadAsTypedOrRefused, creatingNeverReplaces, deletingListsWhatGoes],
+  forms: [amountsAreReadAsTypedOrRefused, creatingNeverReplaces, deletingListsWhatGoes, sharedToken],
   diagnosis: [alertsNameTheProblem],
 };
 try {

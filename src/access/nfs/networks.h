@@ -1,36 +1,13 @@
-// Networks of clients: "10.0.0.0/8", "2001:db8::/32", or one address.
+// The addresses and networks of NFS clients.
 #pragma once
 
-#include <array>
-#include <optional>
-#include <string>
-
-#include "base/ids.h"
-#include "base/result.h"
+#include "net/ip_network.h"
 
 namespace claudefs::access::nfs {
 
-// IPv4 addresses are written as IPv6 ones that stand for them, so that there is one form.
-struct Address {
-  std::array<u8, 16> bytes{};
-  bool is_v4 = false;
-  static std::optional<Address> parse(const std::string& text);
-};
-
-// "10.0.0.7:812" and "[2001:db8::7]:812" in two parts; the port may be missing.
-struct HostAndPort {
-  std::string host, port;
-};
-HostAndPort split_address(const std::string& address);
-
-class Network {
- public:
-  static Result<Network> parse(const std::string& text);
-  bool has(const Address& address) const;
-
- private:
-  Address address_;
-  unsigned bits_ = 128;  // that count
-};
+using Address = net::IpAddress;
+using Network = net::IpNetwork;
+using net::HostAndPort;
+using net::split_address;
 
 }  // namespace claudefs::access::nfs

@@ -1,6 +1,7 @@
 #include "admin/clients.h"
 
 #include <algorithm>
+#include <set>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -9,13 +10,26 @@
 #include "meta/client_admin.h"
 #include "meta/session_volume.h"
 #include "meta/volumes.h"
-#include "net/server_control.h"
+#include "net/ip_network.h"
 #include "runtime/scope.h"
 
 namespace claudefs::admin {
 using namespace std::chrono_literals;
 using meta::AskSessions;
 namespace {
+
+std::string shown_release(const net::ConnectionInfo& peer) {
+  return peer.release.empty() ? "<0.3.0" : peer.release;
+}
+
+runtime::Task<Result<std::vector<net::ConnectionInfo>>> ask_outdated_connections(net::Client* rpc,
+                                                                                 cluster::NodeView node) {
+  auto reply = co_await net::call(*rpc, node.address, net::ListConnections(), 3s);
+  std::erase_if(reply.message.connections, [&node](const net::ConnectionInfo& peer) {
+    return peer.tls && !peer.release.empty() && node.stats.version.starts_with(peer.release);
+  });
+  co_return std::move(reply.message.connections);
+}
 
 runtime::Task<Result<std::vector<ConnectedSession>>> ask_node_sessions(net::Client* rpc,
                                                                        std::string address) {
@@ -29,7 +43,7 @@ runtime::Task<Result<std::vector<ConnectedSession>>> ask_node_sessions(net::Clie
         std::ranges::find(listed->message.connections, session.address, &net::ConnectionInfo::address);
     if (found == listed->message.connections.end()) continue;
     out.back().tls = found->tls;
-    out.back().release = found->release.empty() ? "<0.3.0" : found->release;
+    out.back().release = shown_release(*found);
   }
   co_return out;
 }
@@ -61,6 +75,7 @@ runtime::Task<Result<void>> fence_everywhere(runtime::Env& env, cluster::Router&
 
 runtime::Task<Result<meta::EnrolledClient>> find_enrolled(cluster::Router& router, std::string given) {
   const std::vector<meta::EnrolledClient> all = co_await list_enrolled(router);
+  constexpr std::size_t kMaxNumbers = 10;
   std::vector<u64> named;
   for (const meta::EnrolledClient& client : all) {
     if (std::to_string(client.id) == given) co_return client;
@@ -70,9 +85,20 @@ runtime::Task<Result<meta::EnrolledClient>> find_enrolled(cluster::Router& route
     co_return fail(Errc::not_found,
                    fmt::format("no client {} is enrolled: `claudefs client list` shows them", given));
   if (named.size() > 1)
-    co_return fail(Errc::invalid_argument, fmt::format("clients {} are all named {}: give the number of one",
-                                                       fmt::join(named, ", "), given));
+    co_return fail(Errc::invalid_argument,
+                   fmt::format("clients {}{} are all named {}: give the number of one",
+                               fmt::join(std::span(named).first(std::min(named.size(), kMaxNumbers)), ", "),
+                               named.size() > kMaxNumbers ? " and others" : "", given));
   co_return *std::ranges::find(all, named.front(), &meta::EnrolledClient::id);
+}
+
+// Nodes close a revoked client's connections as soon as they hear of it. Its sessions need not wait for that.
+runtime::Task<Result<void>> fence_sessions_of(Cluster cluster, std::vector<u64> sorted_clients) {
+  const auto sessions = co_await list_sessions(cluster);
+  for (const auto& [id, session] : sessions)
+    if (std::ranges::binary_search(sorted_clients, session.client))
+      co_await fence_everywhere(cluster.env, cluster.router, id);
+  co_return Result<void>();
 }
 
 }  // namespace
@@ -103,6 +129,23 @@ runtime::Task<std::map<SessionId, ConnectedSession>> list_sessions(Cluster clust
       if (known.release.empty()) known.release = each.release;
     }
   }
+  co_return out;
+}
+
+runtime::Task<std::vector<net::ConnectionInfo>> list_outdated_connections(
+    Cluster cluster, std::map<SessionId, ConnectedSession> sessions) {
+  std::vector<runtime::Task<Result<std::vector<net::ConnectionInfo>>>> requests;
+  for (const cluster::NodeView& node : cluster.router.map().nodes)
+    requests.push_back(ask_outdated_connections(&cluster.rpc, node));
+  const auto replies = co_await runtime::join_all(cluster.env.executor(), std::move(requests));
+  std::set<std::tuple<std::string, std::string, bool>> shown;
+  for (const auto& [id, session] : sessions)
+    shown.emplace(net::split_address(session.address).host, session.release, session.tls.value_or(true));
+  std::vector<net::ConnectionInfo> out;
+  for (const auto& reply : replies)
+    for (const net::ConnectionInfo& peer : reply.value_or(std::vector<net::ConnectionInfo>()))
+      if (shown.emplace(net::split_address(peer.address).host, shown_release(peer), peer.tls).second)
+        out.push_back({peer.address, peer.tls, shown_release(peer)});
   co_return out;
 }
 
@@ -182,12 +225,21 @@ nlohmann::json enrolled_json(const meta::EnrolledClient& client, const VolumeNam
 runtime::Task<Result<meta::EnrolledClient>> revoke_client(Cluster cluster, std::string client) {
   meta::EnrolledClient found = co_await find_enrolled(cluster.router, std::move(client));
   co_await cluster.router.call(ShardId{0}, meta::RevokeClient{found.id});
-  // Nodes close its connections as soon as they hear of it. Its sessions need not wait for that.
-  const auto sessions = co_await list_sessions(cluster);
-  for (const auto& [id, session] : sessions)
-    if (session.client == found.id) co_await fence_everywhere(cluster.env, cluster.router, id);
+  co_await fence_sessions_of(cluster, std::vector<u64>(1, found.id));
   found.revoked = true;
   co_return found;
+}
+
+runtime::Task<Result<std::vector<u64>>> revoke_clients_named(Cluster cluster, std::string name) {
+  meta::RevokeClients op;
+  for (const meta::EnrolledClient& client : co_await list_enrolled(cluster.router))
+    if (!client.revoked && enrolled_name(client) == name) op.clients.push_back(client.id);
+  const auto revoked = co_await cluster.router.call(ShardId{0}, op).result();
+  if (!revoked && revoked.error().code != Errc::unsupported) co_return fail(revoked.error());
+  if (!revoked)  // the leader runs an older release
+    for (const u64 client : op.clients) co_await cluster.router.call(ShardId{0}, meta::RevokeClient{client});
+  co_await fence_sessions_of(cluster, op.clients);
+  co_return std::move(op.clients);
 }
 
 runtime::Task<Result<meta::EnrolledClient>> set_client_rights(cluster::Router& router, std::string client,

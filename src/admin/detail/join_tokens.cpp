@@ -4,20 +4,21 @@
 
 #include <nlohmann/json.hpp>
 
-#include "base/hex.h"
 #include "cluster/enrolment.h"
+#include "meta/level.h"
 #include "net/certificates.h"
 
 namespace claudefs::admin {
 namespace {
 
-std::string join_token_id(const meta::TokenHash& hash) { return hex_text(hash).substr(0, 12); }
+using meta::join_token_id;
+
 u64 unix_seconds(runtime::Env& env) { return static_cast<u64>(env.wall_now().ns / 1'000'000'000); }
 
 }  // namespace
 
 runtime::Task<Result<std::string>> create_join_token(Cluster cluster, const cluster::ClusterSpec& spec,
-                                                     std::string rights, u64 minutes) {
+                                                     std::string rights, u64 minutes, TokenScope scope) {
   cluster::Token token;
   cluster.env.random().fill_secret(token.secret);
   token.authority = co_await net::fingerprint_of(net::Authority::of(spec.id, spec.secret).certificate());
@@ -25,7 +26,19 @@ runtime::Task<Result<std::string>> create_join_token(Cluster cluster, const clus
                            .enrols = rights.empty() ? meta::Enrols::node : meta::Enrols::client,
                            .rights = rights,
                            .until = unix_seconds(cluster.env) + 60 * minutes};
-  co_await cluster.router.call(ShardId{0}, op);
+  if (scope.networks.empty()) {
+    co_await cluster.router.call(ShardId{0}, op);
+    co_return cluster::format_token(token);
+  }
+  const meta::MakeSharedToken shared{{.hash = op.hash,
+                                      .rights = rights,
+                                      .until = op.until,
+                                      .networks = scope.networks,
+                                      .machines = scope.machines}};
+  const auto made = co_await cluster.router.call(ShardId{0}, shared).result();
+  // A leader of an older release has its own words for an unknown operation.
+  if (!made && made.error().code == Errc::unsupported) co_return fail(Errc::unsupported, meta::kNeedsLevel);
+  if (!made) co_return fail(made.error());
   co_return cluster::format_token(token);
 }
 
@@ -44,11 +57,17 @@ runtime::Task<Result<std::string>> find_join_address(Cluster cluster) {
 
 runtime::Task<Result<std::vector<JoinToken>>> list_join_tokens(Cluster cluster,
                                                                std::optional<meta::Enrols> kind) {
-  meta::ListJoinTokens::Reply all = co_await cluster.router.call(ShardId{0}, meta::ListJoinTokens());
+  const meta::ListJoinTokens::Reply all = co_await cluster.router.call(ShardId{0}, meta::ListJoinTokens());
   const u64 now = unix_seconds(cluster.env);
-  std::erase_if(all.tokens,
-                [&](const JoinToken& each) { return (kind && each.enrols != *kind) || each.until <= now; });
-  co_return std::move(all.tokens);
+  std::vector<JoinToken> out;
+  for (const meta::ListJoinTokens::Row& row : all.tokens) {
+    JoinToken token{row};
+    const auto shared = std::ranges::find(all.shared, row.hash, &meta::SharedToken::hash);
+    if (shared != all.shared.end()) token.shared = *shared;
+    if ((!kind || row.enrols == *kind) && (token.shared ? token.shared->is_listed(now) : now < row.until))
+      out.push_back(std::move(token));
+  }
+  co_return out;
 }
 
 runtime::Task<Result<std::string>> cancel_join_token(Cluster cluster, std::optional<meta::Enrols> kind,
@@ -69,7 +88,10 @@ runtime::Task<Result<std::string>> cancel_join_token(Cluster cluster, std::optio
 nlohmann::json join_token_json(const JoinToken& token) {
   return {{"id", join_token_id(token.hash)},
           {"name", meta::parse_rights(token.rights).value_or(meta::Rights()).name},
-          {"expires", token.until}};
+          {"expires", token.until},
+          {"machines", token.shared ? token.shared->machines : 1},
+          {"enrolled", token.shared ? token.shared->enrolled : 0},
+          {"networks", token.shared ? token.shared->networks : std::vector<std::string>()}};
 }
 
 }  // namespace claudefs::admin

@@ -368,6 +368,8 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
         {.device_queues = daemon.session.uring != access::fuse::Uring::off, .polls_briefly = true});
   if (!outcome) {
     outcome = fail(explained(outcome.error(), options.cluster));
+    if (outcome.error().text.contains("; there are: "))
+      outcome.error().text += fmt::format(". `claudefs volume create {}` makes it", daemon.volume);
     if (!was_mounted) log::error("mount", outcome.error().text);
     // The log has it before "ended", so main() must not append it. Standard output is /dev/null.
     if (was_mounted && !options.foreground) ::dup2(1, 2);

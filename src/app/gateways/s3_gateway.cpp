@@ -6,6 +6,7 @@
 
 #include "access/s3/gateway.h"
 #include "app/gateways/gateway_load.h"
+#include "app/process/expiry_reporter.h"
 #include "app/process/process.h"
 #include "app/process/transport.h"
 #include "base/log.h"
@@ -93,6 +94,8 @@ class S3Volumes final : public access::s3::Volumes {
     load_.record(files, sample);
   }
 
+  cluster::Router& router() { return mounts_.begin()->second->router(); }  // once a volume is open
+
   // So that requests which wait for the cluster do not hold up the end.
   void shorten_timeouts() {
     for (auto& [id, mount] : mounts_) mount->set_patience(std::chrono::seconds(10));
@@ -136,7 +139,7 @@ std::vector<std::string> s3_host_names(const S3Options& options) {
   return hosts;
 }
 
-Result<std::shared_ptr<const net::TlsServer>> load_s3_tls(S3Options options) {
+Result<std::shared_ptr<const net::TlsServer>> load_s3_tls(S3Options options, std::string& certificate) {
   if (options.http) return nullptr;
   if (options.certificate.empty()) {
     TRY(make_writable_directory(options.state));
@@ -150,22 +153,33 @@ Result<std::shared_ptr<const net::TlsServer>> load_s3_tls(S3Options options) {
     log::info("s3", "clients must trust this self-signed certificate",
               {log::kv("file", options.certificate)});
   }
-  TRY_ASSIGN(const std::string certificate, bootstrap::read_user_file(options.certificate));
+  TRY_ASSIGN(certificate, bootstrap::read_user_file(options.certificate));
   TRY_ASSIGN(const std::string key, bootstrap::read_user_file(options.key));
   auto tls = net::TlsServer::create(certificate, key);
   if (!tls) tls.error().text = fmt::format("{}, {}: {}", options.certificate, options.key, tls.error().text);
   return tls;
 }
 
+runtime::Task<Result<Expiries>> fixed_expiries(Expiries expiries) { co_return expiries; }
+
 runtime::Task<Result<void>> listen_for_s3(runtime::Reactor& reactor, const S3Options& options,
                                           access::s3::Gateway& gateway, S3Volumes& volumes,
                                           MetricsPage& metrics) {
   runtime::Env& env = reactor.env();
-  http::ServerOptions http_options{options.address, co_await load_s3_tls(options), access::s3::kHttpLimits};
+  std::string certificate;
+  http::ServerOptions http_options{options.address, co_await load_s3_tls(options, certificate),
+                                   access::s3::kHttpLimits};
   http_options.uses_all_reactors = true;
   co_await metrics.apply(options.metrics);
   const auto server = co_await http::Server::start(
       env, http_options, std::bind_front(&access::s3::Gateway::handle, &gateway), gateway.further_handler());
+  const std::string holder = gateway_name("S3", options.address);
+  Expiries certificates;
+  add_certificate_expiry(certificates, certificate, holder);
+  add_certificate_expiry(certificates, metrics.certificate(), "the metrics page of " + holder);
+  runtime::Scope background(env.executor());
+  background.spawn(
+      report_expiries(&env, &volumes.router(), holder, std::bind_front(fixed_expiries, certificates)));
   runtime::Event stopping(env.executor());
   reactor.on_signal([&stopping](int) { stopping.set(); });
   log::info("s3", "serving",

@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "app/operation_routes.h"
+#include "app/process/expiry_reporter.h"
 #include "app/process/process.h"
 #include "app/server/cluster_metrics.h"
 #include "base/log.h"
@@ -34,7 +35,7 @@ std::vector<std::string> certificate_hosts(const std::string& address) {
   return {address.substr(0, address.rfind(':')), host_name(), "localhost"};
 }
 
-Result<std::shared_ptr<const net::TlsServer>> load_web_tls(WebOptions options) {
+Result<std::shared_ptr<const net::TlsServer>> load_web_tls(WebOptions options, std::string& certificate) {
   if (options.certificate.empty() != options.key.empty())
     return fail(Errc::invalid_argument, "--certificate and --key belong together: give both");
   if (options.certificate.empty()) {
@@ -46,7 +47,7 @@ Result<std::shared_ptr<const net::TlsServer>> load_web_tls(WebOptions options) {
       TRY(write_file(options.certificate, made.certificate));
     }
   }
-  TRY_ASSIGN(const std::string certificate, bootstrap::read_user_file(options.certificate));
+  TRY_ASSIGN(certificate, bootstrap::read_user_file(options.certificate));
   TRY_ASSIGN(const std::string key, bootstrap::read_user_file(options.key));
   auto tls = net::TlsServer::create(certificate, key);
   if (!tls) tls.error().text = fmt::format("{}, {}: {}", options.certificate, options.key, tls.error().text);
@@ -72,11 +73,20 @@ Result<std::unique_ptr<web::OidcClient>> make_oidc_client(runtime::Env& env, con
   return std::make_unique<web::OidcClient>(env, std::move(http), std::move(oidc));
 }
 
+runtime::Task<Result<Expiries>> web_expiries(web::Site* site, Expiries certificates) {
+  const std::vector<web::Site::ExpiringToken> tokens = co_await site->expiring_tokens();
+  for (const web::Site::ExpiringToken& token : tokens)
+    certificates.push_back({meta::Credential::api_token, fmt::format("{} of {}", token.id, token.user),
+                            static_cast<u64>(token.created), static_cast<u64>(token.expires)});
+  co_return certificates;
+}
+
 runtime::Task<Result<void>> serve_site(runtime::Reactor& reactor, const WebOptions& options, Context& context,
                                        MetricsPage& metrics) {
   runtime::Env& env = reactor.env();
   http::ServerOptions http_options{.address = options.listen};
-  http_options.tls = co_await load_web_tls(options);
+  std::string certificate;
+  http_options.tls = co_await load_web_tls(options, certificate);
   web::Users users(env, options.state);
   users.set_tenant_lookup(std::bind_front(find_tenant_id, &context));
   if ((co_await users.list()).empty()) {
@@ -90,6 +100,13 @@ runtime::Task<Result<void>> serve_site(runtime::Reactor& reactor, const WebOptio
   co_await metrics.apply(options.metrics);
   const auto server =
       co_await http::Server::start(env, http_options, std::bind_front(&web::Site::handle, site.get()));
+  const std::string holder = gateway_name("management", options.listen);
+  Expiries certificates;
+  add_certificate_expiry(certificates, certificate, holder);
+  add_certificate_expiry(certificates, metrics.certificate(), "the metrics page of " + holder);
+  runtime::Scope background(env.executor());
+  background.spawn(report_expiries(&env, &context.router, holder,
+                                   std::bind_front(web_expiries, site.get(), certificates)));
   runtime::Event stopping(env.executor());
   reactor.on_signal([&stopping](int) { stopping.set(); });
   log::info("web", "serving",

@@ -1,10 +1,11 @@
 #include "app/process/arguments.h"
 
 #include <algorithm>
-#include <numeric>
 
 #include <fmt/format.h>
 
+#include "base/edit_distance.h"
+#include "base/unit_warnings.h"
 #include "base/units.h"
 
 namespace claudefs::app {
@@ -30,12 +31,22 @@ constexpr std::pair<std::string_view, std::string_view> kVerbSynonyms[] = {
     {"list", "status"},   {"rm", "delete"},  {"rm", "remove"},   {"remove", "delete"},
     {"delete", "remove"}, {"add", "create"}, {"create", "add"},  {"unmount", "umount"}};
 
+void print_unit_warning(const std::string& warning) {
+  if (!warning.empty()) fmt::print(stderr, "claudefs: warning: {}\n", warning);
+}
+
+std::string warn_of_bits(const std::string& rate) {
+  print_unit_warning(bits_warning(rate));
+  return "";
+}
+
 // These two rewrite `text` as a bare number, or return an error.
 std::string convert_duration(std::chrono::microseconds unit, std::string& text) {
   if (double number = 0; CLI::detail::lexical_cast(text, number))
     return number >= 0 ? "" : "the time must not be negative";
   const Result<std::chrono::microseconds> time = parse_duration(text);
   if (!time) return time.error().text;
+  if (unit >= 1h) print_unit_warning(months_warning(text));
   text = *time % unit == 0us ? std::to_string(*time / unit)
                              : fmt::format("{}", std::chrono::duration<double>(*time) / unit);
   return "";
@@ -46,18 +57,6 @@ std::string convert_count(std::string& text) {
   if (!count) return count.error().text;
   text = std::to_string(*count);
   return "";
-}
-
-std::size_t edit_distance(std::string_view from, std::string_view to) {
-  std::vector<std::size_t> row(to.size() + 1);
-  std::iota(row.begin(), row.end(), 0);
-  for (const char each : from) {
-    std::size_t diagonal = row[0]++;
-    for (std::size_t i = 1; i <= to.size(); ++i)
-      diagonal = std::exchange(
-          row[i], std::min({row[i] + 1, row[i - 1] + 1, diagonal + (each == to[i - 1] ? 0 : 1)}));
-  }
-  return row.back();
 }
 
 // Empty if none is close.
@@ -82,6 +81,7 @@ void accept_units(CLI::App& parent) {
   for (CLI::App* command : parent.get_subcommands({})) {
     for (CLI::Option* option : command->get_options()) {
       const std::string name = option->get_single_name(), type = option->get_type_name();
+      if (name == "bwlimit" || name.ends_with("-rate")) option->check(warn_of_bits, "");
       if (!type.starts_with("UINT") && !type.starts_with("INT") && !type.starts_with("FLOAT")) continue;
       if (name.ends_with("inodes")) option->transform(CLI::Validator(convert_count, ""));
       for (const auto& [suffix, unit] : kOptionTimeUnits)

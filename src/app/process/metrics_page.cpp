@@ -24,7 +24,8 @@ Result<net::Credentials> read_credentials(const MetricsOptions& options) {
 }
 
 Result<admin::MetricsAccess> access_of(const MetricsOptions& options,
-                                       const std::function<Result<net::Credentials>()>& issue) {
+                                       const std::function<Result<net::Credentials>()>& issue,
+                                       std::string& certificate) {
   admin::MetricsAccess out;
   if (!options.token_file.empty()) {
     TRY_ASSIGN(out.token, read_token(options.token_file));
@@ -41,6 +42,7 @@ Result<admin::MetricsAccess> access_of(const MetricsOptions& options,
     return fail(tls.error().code, fmt::format("metrics-certificate {}, metrics-key {}: {}",
                                               options.certificate, options.key, tls.error().text));
   out.tls = std::move(*tls);
+  if (!own) certificate = shown.certificate;
   return out;
 }
 
@@ -52,9 +54,11 @@ runtime::Task<Result<void>> MetricsPage::apply(MetricsOptions options) {
     co_await stop();
     co_return Result<void>();
   }
-  admin::MetricsAccess access = co_await access_of(options, parts_.issue);
+  std::string certificate;
+  admin::MetricsAccess access = co_await access_of(options, parts_.issue, certificate);
   if (server_ && asked_ == options.address) {
     server_->set_access(std::move(access));
+    certificate_ = std::move(certificate);
     co_return Result<void>();
   }
   Result<std::unique_ptr<admin::MetricsServer>> moved =
@@ -65,12 +69,14 @@ runtime::Task<Result<void>> MetricsPage::apply(MetricsOptions options) {
   co_await stop();
   server_ = std::move(*moved);
   asked_ = options.address;
+  certificate_ = std::move(certificate);
   co_return Result<void>();
 }
 
 runtime::Task<void> MetricsPage::stop() {
   if (server_) co_await server_->stop();
   server_.reset();
+  certificate_.clear();
 }
 
 }  // namespace claudefs::app

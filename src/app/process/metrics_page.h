@@ -40,11 +40,13 @@ class MetricsPage {
   // as it was. Errors name the option, file or address.
   runtime::Task<Result<void>> apply(MetricsOptions options);
   std::string address() const { return server_ ? server_->address() : "off"; }
+  const std::string& certificate() const { return certificate_; }  // the operator's, as PEM text, or ""
   runtime::Task<void> stop();
 
  private:
   const Parts parts_;
   std::unique_ptr<admin::MetricsServer> server_;
+  std::string certificate_;
   std::string asked_;  // the address that `server_` was opened with
 };
 

@@ -27,6 +27,10 @@ void collect_health(const StatusReport& status, admin::MetricSet& set) {
   if (const std::optional<double> days = days_until_full(status))
     gauge("claudefs_cluster_until_full_seconds",
           "Time until none is, at last week's rate; absent without growth.", *days * 86'400);
+  for (const meta::Expiry& each : status.expiry.earliest_of_each_kind())
+    gauge("claudefs_cluster_earliest_expiry_timestamp_seconds",
+          "When the first certificate or token of a kind expires; absent if none does.", each.until,
+          {{"kind", meta::kCredentialNames.at(std::to_underlying(each.kind))}});
 }
 
 void collect_pair(const site::PairStatus& pair, admin::MetricSet& set) {

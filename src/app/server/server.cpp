@@ -11,6 +11,7 @@
 #include "admin/io_latency.h"
 #include "admin/metrics.h"
 #include "app/mount/restart_report.h"
+#include "app/process/expiry_reporter.h"
 #include "app/process/process.h"
 #include "app/process/transport.h"
 #include "app/server/reload.h"
@@ -152,6 +153,12 @@ std::string default_metrics_address(const std::string& listen) {
 
 std::string host_of(const std::string& address) { return address.substr(0, address.rfind(':')); }
 
+runtime::Task<Result<Expiries>> server_expiries(const MetricsPage* metrics, std::string holder) {
+  Expiries out;
+  add_certificate_expiry(out, metrics->certificate(), "the metrics page of " + holder);
+  co_return out;
+}
+
 MetricsPage::Parts metrics_parts(node::Node& node, const ServerOptions& options,
                                  const admin::ActivityTable& activity, const admin::IoMonitor& io,
                                  const runtime::Disk& disk) {
@@ -254,6 +261,9 @@ runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& option
   background.spawn(
       audit::flush_periodically({cluster_file_of(options), options.spec.id}, &reactor.env(), &node.router()));
   background.spawn(serve_events(node, options.alerts));
+  const std::string holder = fmt::format("node {}", options.node);
+  background.spawn(report_expiries(&reactor.env(), &node.router(), holder,
+                                   std::bind_front(server_expiries, &*metrics, holder)));
   warn_if_alone(node, options);
   admin::log_device_features(block_devices(node), describe_state(node).devices);
   log::info("server", "serving",

@@ -4,16 +4,40 @@
 #include "bootstrap/cluster_file.h"
 #include "bootstrap/host.h"
 #include "cluster/enrolment.h"
+#include "meta/expiries.h"
 
 namespace claudefs::bootstrap {
 namespace {
 
 using namespace std::chrono_literals;
 constexpr runtime::Duration kAskWithin = 30s;
-constexpr runtime::Duration kLookAtCertificateEvery = 1h;
+constexpr runtime::Duration kReportWithin = 5s;
+constexpr runtime::Duration kLookAtCertificateEvery = std::chrono::seconds(meta::kExpiryReportSeconds);
 constexpr runtime::Duration kLookAtFileEvery = 5s;
 
 using TakeCredentials = std::function<Result<void>(const net::Credentials&)>;
+
+// Tells the cluster of the certificate in the file, for `claudefs status`. The node that issues a certificate
+// cannot know whether it was saved.
+runtime::Task<Result<void>> report_expiry(runtime::Env& env, const std::string& file) {
+  const cluster::ClusterSpec spec = co_await load_cluster_file(file);
+  if (!spec.enrolled) co_return Result<void>();
+  const net::Validity valid = (co_await net::read_certificate(spec.enrolled->certificate)).validity;
+  meta::ReportExpiries report;
+  report.expiries.push_back({.from = static_cast<u64>(valid.from.ns / 1'000'000'000),
+                             .until = static_cast<u64>(valid.until.ns / 1'000'000'000)});
+  const ClusterClient cluster = connect_cluster(env, spec, {}, kReportWithin);
+  const auto reported = co_await cluster.router->call(ShardId{0}, report).result();
+  co_await cluster.rpc->stop();
+  if (!reported) co_return fail(reported.error());
+  co_return Result<void>();
+}
+
+// It fails in an outage and until an upgrade is finished. The next report makes up for it.
+runtime::Task<void> try_to_report_expiry(runtime::Env& env, const std::string& file) {
+  if (const Result<void> done = co_await report_expiry(env, file).result(); !done)
+    log::debug("cluster", "the certificate's expiry was not reported", {log::kv("error", done.error().text)});
+}
 
 // Unless the certificate `is_due`, it changes only if the cluster has another authority.
 runtime::Task<Result<net::Credentials>> renew(runtime::Env& env, const std::string& file,
@@ -51,7 +75,9 @@ runtime::Task<Result<void>> renew_in_time(runtime::Env& env, const std::string& 
   const net::Credentials renewed = co_await renew(env, file, spec, is_due);
   if (renewed.certificate == spec.enrolled->certificate) co_return Result<void>();
   log::info("cluster", "this client's certificate was renewed", {log::kv("file", file)});
-  co_return take(renewed);
+  co_await take(renewed);
+  co_await try_to_report_expiry(env, file);
+  co_return Result<void>();
 }
 
 }  // namespace
@@ -60,6 +86,7 @@ runtime::Task<Result<void>> renew_now(runtime::Env& env, std::string file) {
   const cluster::ClusterSpec spec = co_await load_cluster_file(file);
   if (!spec.enrolled) co_return fail(Errc::invalid_argument, file + " is not the file of an enrolled client");
   co_await renew(env, file, spec, true);
+  co_await try_to_report_expiry(env, file);
   co_return Result<void>();
 }
 
@@ -71,8 +98,10 @@ runtime::Task<void> keep_certificate(runtime::Env& env, std::string cluster_file
       log::warn("cluster", "this client's certificate could not be renewed; it is tried again every hour",
                 {log::kv("file", cluster_file), log::kv("error", done.error().to_string())});
     const runtime::Instant next = env.now() + kLookAtCertificateEvery;
+    bool is_reported = false;  // only after a pause, which spares short-lived programs
     do {
       co_await env.executor().sleep(kLookAtFileEvery);
+      if (!std::exchange(is_reported, true)) co_await try_to_report_expiry(env, cluster_file);
       asks = env.now() >= next;
     } while (!asks && read_file(cluster_file).value_or("") == seen);
   }

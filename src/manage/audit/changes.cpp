@@ -64,6 +64,9 @@ class ChangeRecorder {
     if (head_.next - head_.first >= max_records_)
       co_return fail(Errc::no_space,
                      "its audit log is full; run `claudefs audit export` and `claudefs audit trim`");
+    // The same command moves the head to this volume, so exactly one of the racing recorders adds this.
+    if (head_.volume != VolumeId{} && head_.volume != source_.volume.id)
+      records.insert(records.begin(), encode_record(new_volume_record(source_.volume, head_.volume)));
     meta::AppendAudit op{log_.name, std::move(records), source_.volume.id, cursor_, to};
     head_ = co_await source_.router.call(co_await log_.shard(), std::move(op));
     cursor_ = to;

@@ -4,6 +4,7 @@
 
 #include "access/s3/dates.h"
 #include "base/units.h"
+#include "manage/reports/change_records.h"
 
 namespace claudefs::manage::audit {
 namespace {
@@ -32,6 +33,7 @@ bool touches_tree(const nlohmann::json& record, std::string top) {
 bool Filter::matches(const Line& line) const {
   if (since && line.time < *since) return false;
   if (text_member(line.record, "change") == "gap") return true;  // it may stand for matching changes
+  if (text_member(line.record, "change") == kNewVolumeChange) return true;
   return (user.empty() || is_by_user(line.record, *this)) &&
          (path.empty() || touches_tree(line.record, path)) &&
          (outcome.empty() || text_member(line.record, "outcome") == outcome);

@@ -45,6 +45,10 @@ runtime::Task<Result<audit::Log>> open_log(runtime::Env& env, cluster::Router& r
     const Result<void> recorded = co_await audit::record_changes(feed::Source(env, router, *volume)).result();
     if (!recorded)
       fmt::print(stderr, "claudefs: the newest changes are missing: {}\n", recorded.error().text);
+    if (const VolumeId last = (co_await log.head()).volume; last != VolumeId{} && last != volume->id)
+      fmt::print(stderr,
+                 "claudefs: warning: all these records are of a deleted volume that had the name '{}'\n",
+                 name);
   }
   if ((co_await log.head()).next == 1)
     co_return fail(
@@ -56,6 +60,9 @@ runtime::Task<Result<audit::Log>> open_log(runtime::Env& env, cluster::Router& r
 
 std::string describe_line(const audit::Line& line) {
   const json& record = line.record;
+  if (record.value("change", json()) == kNewVolumeChange)
+    return fmt::format("{}: from here on, this is another volume of the same name, created at {}",
+                       kNewVolumeChange, record.value("time", ""));
   if (record.contains("change"))
     return record["change"] == "gap" ? "gap: changes expired before they were recorded" : feed_line(record);
   const auto text = [&record](const char* key) { return record.value(key, std::string()); };

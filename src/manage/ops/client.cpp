@@ -3,6 +3,7 @@
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "admin/clients.h"
 #include "admin/join_tokens.h"
@@ -36,12 +37,16 @@ Json client_item(const meta::EnrolledClient& client, const admin::VolumeNames& n
   return item;
 }
 
-Reply get_sessions(Context* context, Call) {
-  const admin::VolumeNames names = co_await admin::read_volume_names(context->router);
-  const auto sessions = co_await admin::list_sessions(co_await with_fresh_map(context));
+Json session_items(const std::map<SessionId, admin::ConnectedSession>& sessions,
+                   const admin::VolumeNames& names) {
   Json items = Json::array();
   for (const auto& [id, session] : sessions) items.push_back(admin::session_json(session, names));
-  co_return items;
+  return items;
+}
+
+Reply get_sessions(Context* context, Call) {
+  const admin::VolumeNames names = co_await admin::read_volume_names(context->router);
+  co_return session_items(co_await admin::list_sessions(co_await with_fresh_map(context)), names);
 }
 
 Reply get_clients(Context* context, Call) {
@@ -55,12 +60,18 @@ Reply get_clients(Context* context, Call) {
 Reply list_clients_and_sessions(Context* context, Call call) {
   Json all;
   all["enrolled"] = co_await get_clients(context, call);
-  all["sessions"] = co_await get_sessions(context, call);
+  const admin::VolumeNames names = co_await admin::read_volume_names(context->router);
+  const auto sessions = co_await admin::list_sessions(context->cluster());
+  const auto outdated = co_await admin::list_outdated_connections(context->cluster(), sessions);
+  all["sessions"] = session_items(sessions, names);
+  all["outdated"] = Json::array();
+  for (const net::ConnectionInfo& peer : outdated)
+    all["outdated"].push_back({{"from", peer.address}, {"version", peer.release}, {"tls", peer.tls}});
   co_return all;
 }
 
 std::string sessions_table(const Json& sessions) {
-  if (sessions.empty()) return "Nobody is connected.\n";
+  if (sessions.empty()) return "There are no sessions.\n";
   std::vector<std::vector<std::string>> rows{{"SESSION", "CLIENT", "MOUNT", "FROM", "VOLUME", "OPEN",
                                               "UNWRITTEN", "LEASES", "HEARD", "RELEASE", "TLS"}};
   for (const Json& each : sessions)
@@ -75,12 +86,22 @@ std::string sessions_table(const Json& sessions) {
   return format_table(rows);
 }
 
+std::string outdated_table(const Json& connections) {
+  if (connections.empty()) return "";
+  std::vector<std::vector<std::string>> rows{{"FROM", "RELEASE", "TLS"}};
+  for (const Json& each : connections)
+    rows.push_back({each["from"], each["version"], each["tls"] ? "yes" : "NO"});
+  return "\nGateways, commands or nodes without a session that run another release, or lack TLS:\n" +
+         format_table(rows);
+}
+
 std::string clients_text(const Json& all, const Call&) {
   std::vector<std::vector<std::string>> rows{{"CLIENT", "NAME", "HOST", "SINCE", "MAY USE"}};
   for (const Json& each : all["enrolled"])
-    rows.push_back({each["client"].dump(), each["name"], each["host"],
+    rows.push_back({each["client"].dump(), each["name"], printable_path(each["host"].get<std::string>()),
                     fmt::format("{:%F}", fmt::gmtime(each["since"].get<std::time_t>())), each["may_use"]});
-  return sessions_table(all["sessions"]) + (rows.size() > 1 ? "\n" + format_table(rows) : "");
+  return sessions_table(all["sessions"]) + outdated_table(all["outdated"]) +
+         (rows.size() > 1 ? "\n" + format_table(rows) : "");
 }
 
 Reply post_evict(Context* context, Call call) {
@@ -120,7 +141,31 @@ runtime::Task<Result<void>> remove_client_qos(Context* context, std::string name
   co_return Result<void>();
 }
 
+// Returns false if a machine has just used the token, which is then a client.
+runtime::Task<Result<bool>> cancel_unless_used(Context* context, meta::TokenHash hash) {
+  const auto cancelled = co_await context->router.call(ShardId{0}, meta::CancelJoinToken{hash}).result();
+  if (!cancelled && cancelled.error().code != Errc::invalid_argument) co_return fail(cancelled.error());
+  co_return cancelled.has_value();
+}
+
+// Tokens go first, so that none can enroll a client after the clients were listed.
+Reply revoke_name(Context* context, std::string name) {
+  const admin::Cluster cluster = co_await with_fresh_map(context);
+  std::size_t tokens = 0;
+  for (const admin::JoinToken& token : co_await admin::list_join_tokens(cluster, meta::Enrols::client))
+    if (meta::parse_rights(token.rights).value_or(meta::Rights()).name == name)
+      tokens += co_await cancel_unless_used(context, token.hash) ? 1 : 0;
+  const std::vector<u64> clients = co_await admin::revoke_clients_named(cluster, name);
+  if (tokens + clients.size() == 0)
+    co_return fail(Errc::not_found,
+                   fmt::format("no client or token has the name {}: see `claudefs client list`", name));
+  context->show(fmt::format("Revoked clients: {}. Cancelled tokens: {}.\n", clients.size(), tokens));
+  co_await remove_client_qos(context, name);
+  co_return Json{{"clients", clients.size()}, {"tokens", tokens}};
+}
+
 Reply post_revoke(Context* context, Call call) {
+  if (call.flag("all")) co_return co_await revoke_name(context, call.id).result();
   const meta::EnrolledClient client =
       co_await admin::revoke_client(co_await with_fresh_map(context), call.id);
   context->show(fmt::format("Client {} is shut out: {}. To let it in again, enrol it with a new token.\n",
@@ -155,9 +200,18 @@ Reply get_tokens(Context* context, Call) {
 
 std::string tokens_table(const Json& result, const Call&) {
   std::vector<std::vector<std::string>> rows{{"ID", "NAME", "EXPIRES"}};
-  for (const Json& each : result["tokens"])
+  const auto is_shared = [](const Json& each) { return !each["networks"].empty(); };
+  const bool any_is_shared = std::any_of(result["tokens"].begin(), result["tokens"].end(), is_shared);
+  if (any_is_shared) rows[0].insert(rows[0].end(), {"MACHINES", "NETWORKS"});
+  for (const Json& each : result["tokens"]) {
     rows.push_back({each["id"], each["name"] == "" ? "-" : each["name"].get<std::string>(),
                     fmt::format("{:%F %R} UTC", fmt::gmtime(each["expires"].get<std::time_t>()))});
+    if (!any_is_shared) continue;
+    rows.back().push_back(fmt::format("{} of {}", each["enrolled"].dump(), each["machines"].dump()));
+    rows.back().push_back(
+        is_shared(each) ? fmt::format("{}", fmt::join(each["networks"].get<std::vector<std::string>>(), ","))
+                        : "any");
+  }
   return rows.size() == 1 ? "There are no unused tokens.\n" : format_table(rows);
 }
 
@@ -169,12 +223,18 @@ Reply cancel_token(Context* context, Call call) {
 }
 
 Reply issue_token(Context* context, std::string rights, Call call) {
-  const u64 minutes = call.body["minutes"];
+  const admin::TokenScope scope{call.texts("networks"), call.body.value("machines", 1u)};
+  if (scope.networks.empty() && (call.body.contains("machines") || call.body.contains("days")))
+    co_return fail(Errc::invalid_argument, "a token for several machines, or for days, needs their networks");
+  const u64 minutes =
+      call.body.contains("days") ? call.body["days"].get<u64>() * 24 * 60 : call.body["minutes"].get<u64>();
   const admin::Cluster cluster = co_await with_fresh_map(context);
   const std::string address = co_await admin::find_join_address(cluster);
   const std::string token =
-      co_await admin::create_join_token(cluster, context->spec, std::move(rights), minutes);
-  co_return Json{{"token", token}, {"minutes", minutes}, {"address", address}};
+      co_await admin::create_join_token(cluster, context->spec, std::move(rights), minutes, scope);
+  Json made{{"token", token}, {"minutes", minutes}, {"address", address}};
+  if (!scope.networks.empty()) made["machines"] = scope.machines;
+  co_return made;
 }
 
 Reply post_client_token(Context* context, Call call) {
@@ -261,10 +321,7 @@ Reply post_volume_revoke(Context* context, Call call) {
   for (const admin::JoinToken& token : co_await admin::list_join_tokens(cluster, meta::Enrols::client)) {
     if (!matches(token.rights)) continue;
     if (only_orphans) co_await check_orphaned(context, token.rights);
-    const auto cancelled =
-        co_await context->router.call(ShardId{0}, meta::CancelJoinToken{token.hash}).result();
-    const bool was_just_used = !cancelled && cancelled.error().code == Errc::invalid_argument;
-    if (!cancelled && !was_just_used) co_return fail(cancelled.error());
+    co_await cancel_unless_used(context, token.hash);
   }
   for (const meta::EnrolledClient& client : co_await admin::list_enrolled(context->router)) {
     if (client.revoked || !matches(client.rights)) continue;
@@ -275,6 +332,16 @@ Reply post_volume_revoke(Context* context, Call call) {
   co_return Json::object();
 }
 
+std::string token_terms(const Json& made) {
+  const u64 minutes = made["minutes"];
+  if (!made.contains("machines"))
+    return fmt::format("It works once, within {} minutes. On the new machine", minutes);
+  const auto until = std::time(nullptr) + static_cast<std::time_t>(60 * minutes);
+  return fmt::format(
+      "It works for {} addresses, also after their reboots, until {:%F %R} UTC. On each machine",
+      made["machines"].dump(), fmt::gmtime(until));
+}
+
 // Standard output has only the token, for `$(...)`.
 template <Run kCreate>
 Reply show_token(Context* context, Call call) {
@@ -282,9 +349,8 @@ Reply show_token(Context* context, Call call) {
   const std::string token = made["token"], address = made["address"];
   context->show(token + "\n");
   if (!call.flag("json"))
-    context->warn(
-        fmt::format("\nIt works once, within {} minutes. On the new machine:\n  claudefs {} {} --token {}\n",
-                    made["minutes"].dump(), call.text("name") ? "enroll" : "setup --join", address, token));
+    context->warn(fmt::format("\n{}:\n  claudefs {} {} --token {}\n", token_terms(made),
+                              call.text("name") ? "enroll" : "setup --join", address, token));
   co_return made;
 }
 
@@ -297,6 +363,21 @@ Arguments rights_arguments() {
           arg::texts("--uid", "users whom it may act for, as 1000 or 1000-1999; repeatable (default: all)")
               .named("uids")
               .restricts()};
+}
+
+Arguments shared_token_arguments() {
+  return {arg::texts("--network", "only from here, such as 10.1.0.0/16, and again after a reboot; repeatable")
+              .named("networks")
+              .comma_separated()
+              .restricts(),
+          arg::number("--machines", "how many addresses of these networks may use it (default: 1)")
+              .within(1, meta::kMaxTokenMachines)
+              .needs("--network"),
+          arg::number("--days", "how long a token with networks can be used, in place of minutes")
+              .in("days")
+              .within(1, admin::kMaxSharedTokenDays)
+              .needs("--network")
+              .excludes("--minutes")};
 }
 
 void add_token_operations(Table& table) {
@@ -312,10 +393,10 @@ void add_token_operations(Table& table) {
   table.add(
       {.command = "client token",
        .route = {"POST /client-tokens", "createClientToken", "NewToken"},
-       .summary = "create a single-use token with which a machine becomes a client",
+       .summary = "create a token with which one machine becomes a client, or several of stated networks",
        .access = changes,
        .arguments = Arguments{arg::text("--name", "what the client is called in lists").required(), minutes} +
-                    rights_arguments(),
+                    rights_arguments() + shared_token_arguments(),
        .run = show_token<post_client_token>,
        .output = json_line});
   table.add(
@@ -335,17 +416,17 @@ void add_token_operations(Table& table) {
                .text = tokens_table});
   for (const char* command : {"client cancel-token", "node cancel-token"})
     table.add({.command = command,
-               .summary = "cancel an unused token",
+               .summary = "cancel a token; the clients that it has enrolled stay",
                .access = changes,
                .arguments = {token},
                .run = cancel_token,
                .output = json_line});
   table.add({.route = {"GET /tokens", "listTokens", "TokenPage"},
-             .summary = "unused join tokens",
+             .summary = "join tokens that can still be used",
              .access = reads,
              .run = get_tokens});
   table.add({.route = {"DELETE /tokens/{id}", "cancelToken"},
-             .summary = "cancel an unused join token",
+             .summary = "cancel a join token",
              .access = changes,
              .run = cancel_token});
   table.add(
@@ -395,7 +476,7 @@ void add_client_operations(Table& table) {
              .route = {"POST /clients/{client}/revoke", "revokeClient"},
              .summary = "revoke a client's certificate and end its sessions",
              .access = changes,
-             .arguments = client,
+             .arguments = client + Arguments{arg::flag("--all", "all clients of this name, and its tokens")},
              .warning = "Its unwritten data is lost, and it needs a new token.",
              .run = post_revoke});
   table.add({.command = "client set-rights",

@@ -9,6 +9,7 @@
 #include "manage/audit/commands.h"
 #include "manage/audit/filter.h"
 #include "manage/ops/nouns.h"
+#include "manage/reports/event_kinds.h"
 #include "manage/reports/event_report.h"
 #include "manage/reports/text.h"
 #include "meta/level.h"
@@ -205,7 +206,8 @@ Reply get_figure_history(Context* context, Call call) {
 void add_event_operations(Table& table) {
   const Access reads{Role::viewer, Tenants::refused, Audit::never};
   const Access changes{Role::operator_, Tenants::refused, Audit::always};
-  const Argument kind = arg::text("--kind", "only this kind, such as node_down");
+  const Argument kind =
+      arg::text("--kind", "only this kind, such as node_down").doubted_by(unknown_kind_warning);
   const Argument node = arg::number("--node", "only about this node").within(1, UINT16_MAX);
   table.add(
       {.command = "events",

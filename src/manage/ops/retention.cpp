@@ -313,7 +313,7 @@ void add_retention_operations(Table& table) {
        .access = changes,
        .arguments =
            targets +
-           Arguments{arg::text("--for", "from now on, such as 12h, 30d or 7y"),
+           Arguments{arg::text("--for", "from now on, such as 12h, 30d or 7y").doubted_by(doubt_months),
                      arg::text("--until", "2033-12-31 (the end of that day, UTC) or 2033-12-31T12:00:00Z"),
                      arg::text("--mode",
                                "governance: root can shorten it; compliance: nobody can; default: as it is, "

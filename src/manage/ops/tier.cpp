@@ -334,7 +334,8 @@ void add_tier_operations(Table& table) {
              .arguments = price_arguments(),
              .run = put_tier_prices,
              .accepts = ClusterFile::any});
-  const Argument keep = arg::text("--keep", "how long backups stay from now on: 90m, 36h, 7d");
+  const Argument keep =
+      arg::text("--keep", "how long backups stay from now on: 90min, 36h, 7d").doubted_by(doubt_months);
   table.add(
       {.command = "tier copies",
        .summary = "list the metadata backups, or set how long they are kept",

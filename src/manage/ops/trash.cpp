@@ -270,27 +270,29 @@ void add_trash_operations(Table& table) {
        .run = in_volume<restore_trash>,
        .local = restore_trash_here,
        .output = Operation::Output::only_text});
-  table.add(
-      {.command = "trash empty",
-       .route = {"POST /volumes/{volume}/trash/empty", "emptyTrash", "Message",
-                 "permanently delete the volume's trash"},
-       .summary = "permanently delete your trash; as root, everybody's",
-       .access = changes,
-       .arguments = {arg::text("mount", "a mount point of the volume; default: this directory's mount")
-                         .named("path")
-                         .excludes("--volume")
-                         .command_only(),
-                     volume,
-                     arg::decimal("--older-than", "only older entries: hours, or a time such as 7d")
-                         .named("older_than_hours")
-                         .in("hours")
-                         .command_only(),
-                     arg::text("older_than", "only older entries, such as 7d").request_only().restricts()},
-       .warning = "The files cannot be restored afterwards.",
-       .run = in_volume<post_empty_trash>,
-       .confirm = empty_trash_consequence,
-       .local = empty_trash_here,
-       .output = Operation::Output::only_text});
+  table.add({.command = "trash empty",
+             .route = {"POST /volumes/{volume}/trash/empty", "emptyTrash", "Message",
+                       "permanently delete the volume's trash"},
+             .summary = "permanently delete your trash; as root, everybody's",
+             .access = changes,
+             .arguments = {arg::text("mount", "a mount point of the volume; default: this directory's mount")
+                               .named("path")
+                               .excludes("--volume")
+                               .command_only(),
+                           volume,
+                           arg::decimal("--older-than", "only older entries: hours, or a time such as 7d")
+                               .named("older_than_hours")
+                               .in("hours")
+                               .command_only(),
+                           arg::text("older_than", "only older entries, such as 7d")
+                               .doubted_by(doubt_months)
+                               .request_only()
+                               .restricts()},
+             .warning = "The files cannot be restored afterwards.",
+             .run = in_volume<post_empty_trash>,
+             .confirm = empty_trash_consequence,
+             .local = empty_trash_here,
+             .output = Operation::Output::only_text});
 }
 
 }  // namespace claudefs::manage

@@ -33,6 +33,17 @@ nlohmann::json feed_record(VolumeId volume, const feed::Change& change) {
   return record;
 }
 
+// It has the members of a change, without which the commands of older releases could not show it.
+nlohmann::json new_volume_record(const meta::Volume& volume, VolumeId previous) {
+  return {{"change", kNewVolumeChange},
+          {"type", "directory"},
+          {"path", "/"},
+          {"inode", fmt::format("{:x}", volume.root)},
+          {"time", feed_time(volume.created)},
+          {"volume_id", volume.id.value},
+          {"previous_volume_id", previous.value}};
+}
+
 std::string feed_line(const nlohmann::json& record) {
   const auto text = [&](const char* key) { return record.value(key, std::string("-")); };
   if (record["change"] == "gap")

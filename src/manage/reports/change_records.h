@@ -9,6 +9,9 @@
 namespace claudefs::manage {
 
 nlohmann::json feed_record(VolumeId volume, const feed::Change& change);
+// In an audit log, it separates the changes of a deleted volume from those of a new one of the same name.
+inline constexpr const char* kNewVolumeChange = "new-volume";
+nlohmann::json new_volume_record(const meta::Volume& volume, VolumeId previous);
 std::string feed_line(const nlohmann::json& record);
 
 struct ChangeFilter {

@@ -180,8 +180,11 @@ void diagnose_status(const StatusReport& status, const admin::LoadReport& load, 
   if (status.state != "healthy") diagnose_silence(status, load, out);
   for (const std::string& text : clock_alerts(status.map))
     out.push_back({"clock_skew", "A clock is wrong", text, ""});
-  for (const events::Topic& topic : status.topics)
+  for (const events::Topic& topic : status.topics) {
     if (topic.kind == "filling_up") out.push_back({topic.kind, "The cluster is filling up", topic.text, ""});
+    if (topic.kind.starts_with("credential_"))
+      out.push_back({topic.kind, "A certificate or token must be replaced", topic.text, ""});
+  }
   std::set<std::string> seen;
   for (const cluster::Alert& reported : status.node_alerts)  // their texts include the fix
     if (seen.insert(reported.text).second)

@@ -227,7 +227,8 @@ std::string state_of(const StatusReport& report, bool clocks_agree) {
   const bool whole = storage.missing_shards == 0 && storage.unchecked.empty() && storage.behind.empty() &&
                      storage.degraded + storage.at_risk == 0;
   const bool in_order = clocks_agree && shards_on_few_nodes(report.map) == 0 && report.map.strangers.empty();
-  const bool alerted = std::ranges::any_of(report.node_alerts, &cluster::Alert::degrades);
+  const bool alerted = std::ranges::any_of(report.node_alerts, &cluster::Alert::degrades) ||
+                       report.expiry.serves_expired_certificate();
   return all_well && all_disks && whole && in_order && !alerted ? "healthy" : "degraded";
 }
 
@@ -258,6 +259,10 @@ void judge(StatusReport& report) {
         report, "tls_optional", Severity::info,
         "TLS is not required: when all nodes are upgraded and `claudefs client list` shows no client without "
         "TLS, run `claudefs cluster tls required`");
+  for (const meta::Expiry& each : report.expiry.expiries)
+    if (each.due() <= report.expiry.now)
+      add_alert(report, each.until <= report.expiry.now ? "credential_expired" : "credential_expiring",
+                Severity::warning, expiry_alert(each, report.expiry.now), each.name);
   std::set<std::string> texts(report.alerts.begin(), report.alerts.end());
   for (const cluster::Alert& alert : report.node_alerts)
     if (texts.insert(alert.text).second) add_alert(report, alert.kind, severity_of(alert), alert.text);

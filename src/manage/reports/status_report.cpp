@@ -143,6 +143,16 @@ runtime::Task<Result<void>> ask_growth(runtime::Env& env, cluster::Router& route
   co_return Result<void>();
 }
 
+// Fails for an enrolled client, and with a leader of an older release.
+runtime::Task<Result<void>> ask_expiries(runtime::Env& env, cluster::Router& router, ExpiryReport& report) {
+  report.now = static_cast<u64>(events::seconds_now(env));
+  report.expiries = (co_await router.call(ShardId{0}, meta::ListExpiries{report.now})).expiries;
+  std::erase_if(report.expiries, [](const meta::Expiry& each) {  // a newer release may have more kinds
+    return std::to_underlying(each.kind) >= meta::kCredentialNames.size();
+  });
+  co_return Result<void>();
+}
+
 const char* tls_of_node(const admin::NodeDescription& node) {
   if (node.requires_tls) return *node.requires_tls ? "required" : "offered";
   const auto feature = std::ranges::find(node.features, "tls", &admin::Feature::name);
@@ -277,6 +287,7 @@ runtime::Task<Result<StatusReport>> ask_status(runtime::Env& env, net::Client& r
   (void)co_await ask_redundancy(router, report).result();
   if (report.shards_without_leader == 0) (void)co_await warn_of_full_tenants({router}, report).result();
   if (report.shards_without_leader == 0) (void)co_await ask_growth(env, router, report).result();
+  if (report.shards_without_leader == 0) (void)co_await ask_expiries(env, router, report.expiry).result();
   // An older release does not know the question.
   report.tier = (co_await router.call(ShardId{0}, meta::FindTier()).result()).value_or(meta::Tier());
   std::vector<runtime::Task<Result<data::ScrubReply>>> scrubs;

@@ -16,6 +16,7 @@
 #include "data/scrub.h"
 #include "events/event.h"
 #include "manage/reports/drain_report.h"
+#include "manage/reports/expiry_report.h"
 #include "manage/reports/rack_report.h"
 #include "meta/tier.h"
 #include "net/rpc.h"
@@ -52,6 +53,7 @@ struct StatusReport {
   std::vector<std::string> alerts;
   std::vector<events::Topic> topics;     // the same alerts, with kind and severity
   std::optional<double> growth_per_day;  // of the usable space in use; nothing without enough history
+  ExpiryReport expiry;
 
   u64 stored_bytes() const { return storage.live_bytes + usage.inline_bytes; }
 };

@@ -190,6 +190,7 @@ std::string status_text(const StatusReport& report) {
   if (report.usage.trashed_inodes != 0)
     out += fmt::format("trash: {} files, {} of data; included above, and purged when space is short\n",
                        report.usage.trashed_inodes, format_size(report.usage.trashed_bytes));
+  out += report.expiry.text();
   out += features_text(report.features, report.node_features);
   for (const std::string& alert : report.alerts) out += "alert: " + alert + "\n";
   return out;
@@ -311,6 +312,7 @@ nlohmann::json status_json(const StatusReport& report) {
             {"segments", report.storage.segments},
             {"shards_not_counted", report.shards_without_leader}}},
           {"features", features_json(report.features)},
+          {"expiries", report.expiry.json()},
           {"alerts", report.alerts}};
 }
 

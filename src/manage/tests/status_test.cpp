@@ -47,6 +47,23 @@ TEST(Status, HasNoAlertWhenAllIsWell) {
   EXPECT_TRUE(report.alerts.empty());
 }
 
+TEST(Status, NamesTheEarliestExpiryAndAlertsInTime) {
+  constexpr u64 kDay = 86'400;
+  StatusReport report = healthy();
+  report.expiry.expiries = {{meta::Credential::server_certificate, "the S3 gateway on a:9000", 0, 90 * kDay}};
+  report.expiry.now = 75 * kDay;
+  EXPECT_TRUE(status_text(report).contains(
+      "earliest expiry: 1970-04-01 00:00 UTC, the certificate of the S3 gateway on a:9000\n"));
+  EXPECT_EQ(status_json(report)["expiries"][0]["expires"], 90 * kDay);
+  EXPECT_TRUE(judged(report).alerts.empty());
+  report.expiry.now = 77 * kDay;
+  EXPECT_TRUE(has_alert(judged(report), "a:9000 expires on 1970-04-01"));
+  EXPECT_EQ(judged(report).state, "healthy");
+  report.expiry.now = 90 * kDay;
+  EXPECT_TRUE(has_alert(judged(report), "a:9000 expired on"));
+  EXPECT_EQ(judged(report).state, "degraded");
+}
+
 TEST(Status, CountsUsableAndRawSpaceOfTheSameNodes) {
   StatusReport report = healthy();
   for (cluster::NodeView& node : report.map.nodes) node.stats.shard_bytes_max = 90_GiB;

@@ -52,6 +52,7 @@ enum class Table : u8 {
   recovery_directory = 0x24,
   cache_policy = 0x26,
   cache_index = 0x27,
+  credential = 0x2c,
   snapshot = 0x30,
   version = 0x31,
   version_index = 0x32,

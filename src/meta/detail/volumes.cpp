@@ -52,12 +52,14 @@ std::optional<Volume> load_volume(const ReadContext& context, VolumeId id) {
 }
 
 std::unexpected<Error> no_such_volume(const ReadContext& context, std::string_view name) {
+  constexpr std::size_t kMaxNames = 20;
   std::string names;
+  std::size_t count = 0;
   for (const Volume& volume : list_volumes(context))
-    if (volume.state == VolumeState::active) names += (names.empty() ? "" : ", ") + volume.name;
-  return fail(Errc::not_found, fmt::format("there is no volume '{}'; there are: {}. `claudefs volume create "
-                                           "{}` makes it",
-                                           name, names, name));
+    if (volume.state == VolumeState::active && ++count <= kMaxNames)
+      names += (names.empty() ? "" : ", ") + volume.name;
+  if (count > kMaxNames) names += fmt::format(" and {} more: see `claudefs volume list`", count - kMaxNames);
+  return fail(Errc::not_found, fmt::format("there is no volume '{}'; there are: {}", name, names));
 }
 
 Result<void> check_volume_name(std::string_view name) {

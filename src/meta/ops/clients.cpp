@@ -2,9 +2,10 @@
 
 #include <algorithm>
 
+#include "base/hex.h"
 #include "base/mutant.h"
 #include "meta/client_admin.h"
-#include "meta/detail/keys.h"
+#include "meta/detail/credentials.h"
 #include "meta/detail/records.h"
 #include "meta/hlc.h"
 #include "meta/nodes.h"
@@ -71,26 +72,12 @@ Result<ListClients::Reply> read_clients(const ReadContext& context, const ListCl
   return out;
 }
 
-Result<ListJoinTokens::Reply> read_join_tokens(const ReadContext& context, const ListJoinTokens& op) {
-  ListJoinTokens::Reply out;
-  const std::string prefix = op.only ? token_key(*op.only) : key_of_table(Table::token);
-  context.scan(prefix, prefix, [&](std::string_view key, std::string_view value) {
-    const Result<TokenRecord> token = wire::decode<TokenRecord>(as_bytes(value));
-    CFS_CHECK(token.has_value());
-    if (token->used_by != TokenHash{}) return true;
-    TokenHash hash{};
-    std::ranges::copy(as_bytes(key).last(hash.size()), hash.begin());
-    out.tokens.push_back({hash, token->enrols, token->rights, token->until});
-    return true;
-  });
-  return out;
-}
-
 Result<Nothing> apply_cancel_join_token(ApplyContext& context, const CancelJoinToken& op) {
   const std::optional<TokenRecord> token = context.load<TokenRecord>(token_key(op.hash));
   if (token && token->used_by != TokenHash{})
     return fail(Errc::invalid_argument, "the token has been used: revoke the client, or remove the node");
   context.remove(token_key(op.hash));
+  if (load_shared_token(context, op.hash)) remove_shared_token(context, op.hash);  // none below level 5
   return Nothing{};
 }
 
@@ -103,6 +90,29 @@ Result<Nothing> apply_set_client_rights(ApplyContext& context, const SetClientRi
 }
 
 }  // namespace
+
+std::string join_token_id(const TokenHash& hash) { return hex_text(hash).substr(0, 12); }
+
+Result<ListJoinTokens::Reply> read_join_tokens(const ReadContext& context, const ListJoinTokens& op) {
+  ListJoinTokens::Reply out;
+  const std::string prefix = op.only ? token_key(*op.only) : key_of_table(Table::token);
+  context.scan(prefix, prefix, [&](std::string_view key, std::string_view value) {
+    const Result<TokenRecord> token = wire::decode<TokenRecord>(as_bytes(value));
+    CFS_CHECK(token.has_value());
+    if (token->used_by != TokenHash{}) return true;
+    TokenHash hash{};
+    std::ranges::copy(as_bytes(key).last(hash.size()), hash.begin());
+    out.tokens.push_back({hash, token->enrols, token->rights, token->until});
+    return true;
+  });
+  if (!op.only)
+    out.shared = load_shared_tokens(context);
+  else if (std::optional<SharedToken> token = load_shared_token(context, *op.only))
+    out.shared.push_back(std::move(*token));
+  for (const SharedToken& token : out.shared)
+    out.tokens.push_back({token.hash, Enrols::client, token.rights, token.until});
+  return out;
+}
 
 void register_clients(OperationTable& table) {
   table.query<ListJoinTokens>(read_join_tokens, claims_nothing);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "meta/detail/change_log.h"
+#include "meta/detail/credentials.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
 #include "meta/detail/restoring.h"
@@ -156,7 +157,11 @@ Row counter_row(std::string_view name, u64 value) {
 
 Row keep_copies_row(u64 seconds) { return {kKeepRow, wire::encode_text(KeepCopies{seconds})}; }
 
-bool is_join_token(const Row& row) { return row.key.starts_with(key_of_table(Table::token)); }
+bool is_join_token(const Row& row) {
+  return row.key.starts_with(key_of_table(Table::token)) ||
+         row.key.starts_with(credential_key(CredentialRow::shared_token).take()) ||
+         row.key.starts_with(credential_key(CredentialRow::machine).take());
+}
 
 std::optional<cluster::NodeMap> node_map_in(const Row& row) {
   if (row.key != nodes_key()) return std::nullopt;

@@ -5,6 +5,7 @@
 
 #include "base/mutant.h"
 #include "meta/allowance.h"
+#include "meta/expiries.h"
 #include "meta/get_files.h"
 #include "meta/lease_operations.h"
 #include "meta/nfs_locks.h"
@@ -95,6 +96,15 @@ Result<void> confine_quota_restore(const Rights& rights, cluster::ShardRequest& 
   return {};
 }
 
+Result<void> confine_expiry_report(const net::Subject& from, cluster::ShardRequest& request) {
+  TRY_ASSIGN(ReportExpiries op, wire::decode<ReportExpiries>(request.body));
+  if (from.client == 0)
+    return fail(Errc::access_denied, "only an enrolled client has a certificate to report");
+  op.client = from.client;
+  request.body = wire::encode(op);
+  return {};
+}
+
 // These name no inode, so nothing else holds them to the client's users and volumes.
 template <class Op>
 Result<void> confine_trash(const Rights& rights, cluster::ShardRequest& request) {
@@ -137,6 +147,7 @@ Result<void> check_rights(const net::Subject& from, const OperationTable& table,
   if (use == ClientUse::change && rights.read_only && !CFS_MUTANT(meta_reader_writes))
     return fail(Errc::read_only, fmt::format("client {} may only read", rights.name));
   if (request.kind == OpenSession::kKind) return open_within(rights, request);
+  if (request.kind == ReportExpiries::kKind) return confine_expiry_report(from, request);
   if (request.kind == ReadQueue::kKind) return check_queue_read(rights, request);
   if (request.kind == RestoreQuota::kKind) return confine_quota_restore(rights, request);
   if (request.kind == ListVolumes::kKind && !rights.volumes.empty())
@@ -177,7 +188,7 @@ void hide_other_volumes(const net::Subject& from, u16 kind, cluster::ShardReply&
 
 void open_to_clients(OperationTable& table) {
   table.open_to_clients(ClientUse::open, {OpenSession::kKind, FindVolume::kKind, ListVolumes::kKind,
-                                          ShardUsage::kKind, ReadQueue::kKind});
+                                          ShardUsage::kKind, ReadQueue::kKind, ReportExpiries::kKind});
   // NoteAccessed sets only times, and never back.
   table.open_to_clients(
       ClientUse::read,

@@ -26,7 +26,7 @@ TEST(TierPolicy, every_shard_knows_what_a_volume_wants) {
   PolicyChange alone;
   alone.dedupe = Dedupe::volume;
   const VolumeId data = cluster.call(kRecords, CreateVolume{"data", alone})->id;
-  EXPECT_NE(refusal(cluster, "data", kOff).find("older release"), std::string::npos);
+  EXPECT_NE(refusal(cluster, "data", kOff).find("claudefs cluster upgrade"), std::string::npos);
   ASSERT_TRUE(cluster.call(kRecords, SetLevel{2}));
   cluster.run_for(5s);
   EXPECT_TRUE(cluster.call(kRecords, ReadTierPolicies{})->rows.empty());

@@ -122,6 +122,13 @@ Reply read_json(const Request& request, const std::vector<Field>& fields) {
   co_return parse_body(decoded, fields);
 }
 
+// The text may quote the client, whose bytes must not end the field or its quotes.
+std::string warning_field(std::string text) {
+  constexpr std::size_t kMaxWarningBytes = 300;
+  std::ranges::replace_if(text, [](char c) { return c < ' ' || c > '~' || c == '"' || c == '\\'; }, '?');
+  return "299 - \"" + text.substr(0, kMaxWarningBytes) + "\"";
+}
+
 std::string source_of(const Request& request) { return request.peer.substr(0, request.peer.rfind(':')); }
 
 class SiteImpl final : public Site {
@@ -159,6 +166,14 @@ class SiteImpl final : public Site {
     response.headers.emplace_back("Content-Security-Policy", kContentPolicy);
     response.headers.emplace_back("X-Content-Type-Options", "nosniff");
     co_return response;
+  }
+
+  Task<Result<std::vector<ExpiringToken>>> expiring_tokens() override {
+    const std::vector<ApiToken> all = co_await tokens_.live();
+    std::vector<ExpiringToken> out;
+    for (const ApiToken& token : all)
+      if (token.expires != 0) out.push_back({token.id, token.user, token.created, token.expires});
+    co_return out;
   }
 
  private:
@@ -209,11 +224,15 @@ class SiteImpl final : public Site {
       if (!id || route.method != request.method) continue;
       Call call{*user, *id, request.query, Json::object()};
       const http::Fields unknown = take_unknown_parameters(route, call.query);
+      Json given = call.query;
       const Json reply =
           co_await (route.method == "GET" ? run_read(route, request, std::move(call))
-                                          : run_change(route, request, std::move(call), unknown));
+                                          : run_change(route, request, std::move(call), unknown, &given));
       Response response = json_response(reply);
       if (!unknown.empty()) response.headers.emplace_back("Warning", warning_about(unknown));
+      if (route.warnings)
+        for (const std::string& warning : route.warnings(given))
+          response.headers.emplace_back("Warning", warning_field(warning));
       co_return response;
     }
     co_return error_response({Errc::not_found, "no such operation: see /api/v1/openapi.json"},
@@ -226,13 +245,15 @@ class SiteImpl final : public Site {
   }
 
   // The record is written before the change, so that neither a crash nor a full disk can hide one.
-  Reply run_change(const Route& route, const Request& request, Call call, http::Fields unknown) {
+  // Adds the body to `given`.
+  Reply run_change(const Route& route, const Request& request, Call call, http::Fields unknown, Json* given) {
     Json record = record_of(request, call.user);
     if (const Result<void> allowed = check_access(request, call.user, route); !allowed) {
       co_await record_outcome(std::move(record), "denied", allowed.error().text);
       co_return fail(allowed.error());
     }
     call.body = co_await read_json(request, route.fields);
+    given->update(call.body);
     Json& arguments = record["arguments"];
     for (const auto& [name, value] : request.query) arguments[name] = value;
     arguments.update(call.body);

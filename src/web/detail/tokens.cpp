@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include "base/log.h"
+#include "base/unit_warnings.h"
 #include "base/units.h"
 #include "net/certificates.h"
 #include "runtime/replace_file.h"
@@ -37,6 +38,12 @@ Json token_json(const ApiToken& token) {
           {"tenant", token.tenant.empty() ? Json() : Json(token.tenant)},
           {"created", token.created},
           {"expires", token.expires == 0 ? Json() : Json(token.expires)}};
+}
+
+std::vector<std::string> lifetime_warnings(const Json& given) {
+  const Json lifetime = given.value("lifetime", Json());
+  const std::string warning = lifetime.is_string() ? months_warning(lifetime.get<std::string>()) : "";
+  return std::vector<std::string>(warning.empty() ? 0 : 1, warning);
 }
 
 Result<ApiToken> requested_token(const Call& call, i64 now) {
@@ -95,15 +102,22 @@ std::vector<Route> Tokens::routes() {
   constexpr bool kForTenants = true;
   const std::vector<Field> fields = {
       {"name", Field::text, true}, {"role", Field::text, true}, {"tenant"}, {"lifetime"}};
+  Route creation{"POST", "/api-tokens", Role::viewer, std::bind_front(&Tokens::create, this),
+                 fields, kForTenants};
+  creation.warnings = lifetime_warnings;
   return {
       {"GET", "/api-tokens", Role::viewer, std::bind_front(&Tokens::list, this), {}, kForTenants},
-      {"POST", "/api-tokens", Role::viewer, std::bind_front(&Tokens::create, this), fields, kForTenants},
+      std::move(creation),
       {"DELETE", "/api-tokens/{}", Role::viewer, std::bind_front(&Tokens::revoke, this), {}, kForTenants}};
 }
 
-Reply Tokens::list(Call call) {
+Task<Result<std::vector<ApiToken>>> Tokens::live() {
   const auto lock = co_await changing_.lock();
-  std::vector<ApiToken> all = co_await sweep();
+  co_return co_await sweep().result();
+}
+
+Reply Tokens::list(Call call) {
+  std::vector<ApiToken> all = co_await live();
   std::ranges::stable_sort(all, {}, &ApiToken::created);
   Json items = Json::array();
   for (const ApiToken& token : all)
@@ -159,7 +173,7 @@ Task<Result<User>> Tokens::owner_of(const ApiToken& token) {
 }
 
 Task<Result<std::vector<ApiToken>>> Tokens::sweep() {
-  std::vector<ApiToken> live;
+  std::vector<ApiToken> kept;
   const std::vector<std::string> files = co_await env_.disk().list(directory_);
   for (const std::string& file : files) {
     if (!file.ends_with(kTokenSuffix)) continue;
@@ -172,9 +186,9 @@ Task<Result<std::vector<ApiToken>>> Tokens::sweep() {
     if (!owner && owner.error().code == Errc::not_found)
       co_await env_.disk().remove(path_of(token->id));
     else
-      live.push_back(std::move(*token));
+      kept.push_back(std::move(*token));
   }
-  co_return live;
+  co_return kept;
 }
 
 std::string Tokens::path_of(const std::string& id) const {

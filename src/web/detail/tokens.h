@@ -34,6 +34,7 @@ class Tokens {
   // The token's account, reduced to the token's role and tenant.
   runtime::Task<std::optional<User>> user_of(std::string text);
   std::vector<Route> routes();
+  runtime::Task<Result<std::vector<ApiToken>>> live();
 
  private:
   Reply list(Call call);

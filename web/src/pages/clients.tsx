@@ -75,7 +75,14 @@ function ClientActions({ client: { client: id, name, host, rights } }: { client:
           An empty list allows all. Afterwards, run <code>claudefs client renew</code> on that machine and remount.
         </p>
       </Operation>
-      <Operation route="POST /clients/{client}/revoke" at={id} verb="Revoke" title={`Revoke ${name}`} confirm={name}>
+      <Operation
+        route="POST /clients/{client}/revoke"
+        at={id}
+        only={[]}
+        verb="Revoke"
+        title={`Revoke ${name}`}
+        confirm={name}
+      >
         <p>All mounts of {host} stop at once and lose their uncommitted writes. It needs a new token to return.</p>
         <Dependents title="These end with it:">
           <Dependent<Schema["Mount"]>
@@ -95,14 +102,15 @@ function Enrolled() {
   const enroll = (
     <Operation<Schema["NewToken"]>
       route="POST /client-tokens"
-      labels={labels}
+      labels={{ ...labels, days: "Lifetime with networks" }}
+      first={["name", "minutes", "volumes", "read_only", "root", "uids"]}
       primary
       label="Enroll a client"
       verb="Create token"
       title="Enroll a client"
       done={(token) => joinInstructions("enroll", token)}
     >
-      <p>An empty list allows all.</p>
+      <p>An empty list allows all. Under More options, several machines can share the token.</p>
     </Operation>
   );
   return (
@@ -128,7 +136,7 @@ function Enrolled() {
 function JoinTokens() {
   return (
     <List<Schema["Token"]>
-      title="Unused join tokens"
+      title="Join tokens"
       path="/tokens"
       refresh={10}
       empty="There are none."
@@ -137,10 +145,12 @@ function JoinTokens() {
       columns={{
         ID: (token) => <code>{token.id}</code>,
         For: (token) => `${token.kind} ${token.name}`,
+        Machines: (token) => `${count(token.enrolled)} of ${count(token.machines)}`,
+        Networks: (token) => token.networks.join(", ") || "any",
         Expires: (token) => <Time at={token.expires} />,
         "": ({ id }) => (
           <Operation route="DELETE /tokens/{id}" at={id} danger verb="Delete" title={`Delete token ${id}`}>
-            <p>No machine can join with it afterwards.</p>
+            <p>No machine can join with it afterwards, not even after a reboot. Running clients stay.</p>
           </Operation>
         ),
       }}

@@ -1,4 +1,4 @@
-#include "access/nfs/networks.h"
+#include "net/ip_network.h"
 
 #include <arpa/inet.h>
 
@@ -7,10 +7,10 @@
 
 #include <fmt/format.h>
 
-namespace claudefs::access::nfs {
+namespace claudefs::net {
 
-std::optional<Address> Address::parse(const std::string& text) {
-  Address out;
+std::optional<IpAddress> IpAddress::parse(const std::string& text) {
+  IpAddress out;
   if (inet_pton(AF_INET, text.c_str(), out.bytes.data() + 12) == 1) {
     out.bytes[10] = out.bytes[11] = 0xff;
     out.is_v4 = true;
@@ -27,16 +27,16 @@ HostAndPort split_address(const std::string& address) {
   return {host, colon == std::string::npos ? std::string() : address.substr(colon + 1)};
 }
 
-Result<Network> Network::parse(const std::string& text) {
+Result<IpNetwork> IpNetwork::parse(const std::string& text) {
   const auto wrong = [&text] {
     return fail(
         Errc::invalid_argument,
         fmt::format("{} is no network: give one as 10.0.0.0/8 or 2001:db8::/32, or an address", text));
   };
   const std::size_t slash = text.find('/');
-  const std::optional<Address> address = Address::parse(text.substr(0, slash));
+  const std::optional<IpAddress> address = IpAddress::parse(text.substr(0, slash));
   if (!address) return wrong();
-  Network out;
+  IpNetwork out;
   out.address_ = *address;
   if (slash == std::string::npos) return out;
   const unsigned before = address->is_v4 ? 96 : 0;
@@ -48,7 +48,7 @@ Result<Network> Network::parse(const std::string& text) {
   return out;
 }
 
-bool Network::has(const Address& address) const {
+bool IpNetwork::has(const IpAddress& address) const {
   const auto whole = static_cast<std::ptrdiff_t>(bits_ / 8);
   if (!std::equal(address.bytes.begin(), address.bytes.begin() + whole, address_.bytes.begin())) return false;
   const unsigned rest = bits_ % 8;
@@ -57,4 +57,4 @@ bool Network::has(const Address& address) const {
   return ((address.bytes[at] ^ address_.bytes[at]) >> (8 - rest)) == 0;
 }
 
-}  // namespace claudefs::access::nfs
+}  // namespace claudefs::net
