@@ -41,7 +41,7 @@ struct FinishUpgrade {
 
 // The answer to a command that needs a higher level.
 inline constexpr const char* kNeedsLevel =
-    "some nodes run an older release, or the cluster is new and its nodes are still coming: "
+    "the cluster's upgrade is not finished, or the cluster is new and its nodes are still coming: "
     "`claudefs cluster upgrade` says what it waits for";
 
 // As far as this shard knows. Commands and leaders ask the shard that they work on.

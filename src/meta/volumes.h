@@ -33,8 +33,8 @@ enum class NameSync : u8 {
 };
 // The answer to names=fast while nodes of an older release may have to read it (meta/level.h).
 inline constexpr const char* kNamesNeedUpgrade =
-    "names=fast needs all nodes on this release. Some run an older one, or the cluster is new and its nodes "
-    "are still coming: `claudefs cluster upgrade` says what it waits for";
+    "names=fast does not work yet: the cluster's upgrade is not finished, or the cluster is new and its "
+    "nodes are still coming: `claudefs cluster upgrade` says what it waits for";
 // The policies that were added later. Formats grow only at their end, so these come last in whatever contains
 // a volume.
 struct DataPolicy {
