@@ -5,6 +5,7 @@
 
 #include "base/mutant.h"
 #include "meta/allowance.h"
+#include "meta/expiries.h"
 #include "meta/get_files.h"
 #include "meta/lease_operations.h"
 #include "meta/lock_messages.h"
@@ -104,6 +105,15 @@ Result<void> confine_quota_restore(const Rights& rights, cluster::ShardRequest& 
   return {};
 }
 
+Result<void> confine_expiry_report(const net::Subject& from, cluster::ShardRequest& request) {
+  TRY_ASSIGN(ReportExpiries op, wire::decode<ReportExpiries>(request.body));
+  if (from.client == 0)
+    return fail(Errc::access_denied, "only an enrolled client has a certificate to report");
+  op.client = from.client;
+  request.body = wire::encode(op);
+  return {};
+}
+
 // These name no inode, so nothing else holds them to the client's users and volumes.
 template <class Op>
 Result<void> confine_trash(const Rights& rights, cluster::ShardRequest& request) {
@@ -146,6 +156,7 @@ Result<void> check_rights(const net::Subject& from, const OperationTable& table,
   if (use == ClientUse::change && rights.read_only && !CFS_MUTANT(meta_reader_writes))
     return fail(Errc::read_only, fmt::format("client {} may only read", rights.name));
   if (request.kind == OpenSession::kKind) return open_within(rights, request);
+  if (request.kind == ReportExpiries::kKind) return confine_expiry_report(from, request);
   if (request.kind == ReadQueue::kKind) return check_queue_read(rights, request);
   if (request.kind == NoteUnrecordedReads::kKind) return check_unrecorded_reads(rights, request);
   if (request.kind == NameLockHolder::kKind && !rights.may_mount(volume_of(request.id.session)))
@@ -190,7 +201,7 @@ void hide_other_volumes(const net::Subject& from, u16 kind, cluster::ShardReply&
 
 void open_to_clients(OperationTable& table) {
   table.open_to_clients(ClientUse::open, {OpenSession::kKind, FindVolume::kKind, ListVolumes::kKind,
-                                          ShardUsage::kKind, ReadQueue::kKind});
+                                          ShardUsage::kKind, ReadQueue::kKind, ReportExpiries::kKind});
   table.open_to_clients(ClientUse::read, {NameLockHolder::kKind});
   // NoteAccessed sets only times, and never back.
   table.open_to_clients(
