@@ -452,9 +452,9 @@ components:
       type: object
       required: [kind, volume_name, id, bytes, inodes, limit_bytes, limit_inodes, soft_bytes, soft_inodes]
       properties:
-        kind: {type: string, enum: [volume, user, group, directory]}
+        kind: {type: string, enum: [volume, user, group, directory, default-user, default-group]}
         volume_name: {type: string}
-        path: {type: string, description: Only in a volume's list of directories. Empty if the directory is gone}
+        path: {type: string, description: Of a directory. Not for viewers. Empty if the directory is gone}
         id: {type: string}
         bytes: {type: integer}
         inodes: {type: integer}
@@ -462,6 +462,8 @@ components:
         limit_inodes: {type: integer}
         soft_bytes: {type: integer}
         soft_inodes: {type: integer}
+        grace_seconds: {type: integer}
+        limits_from: {type: string, enum: [own, default, none]}
         user_name: {type: string}
         group_name: {type: string}
     TrashEntry:
@@ -895,6 +897,20 @@ components:
         volume: {type: string, nullable: true}
         since: {type: integer, nullable: true}
         silenced: {type: boolean}
+        owner:
+          type: object
+          nullable: true
+          description: Only of the kind soft_quota
+          properties:
+            uid: {type: integer}
+            name: {type: string, nullable: true}
+        quota:
+          type: object
+          description: Only of the kind soft_quota
+          properties:
+            kind: {type: string}
+            id: {type: string}
+            name: {type: string, nullable: true, description: Of a user or group. The path of a directory}
     EventPage:
       type: object
       required: [items, total]

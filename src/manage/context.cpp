@@ -20,7 +20,8 @@ client::ClusterMount::Settings session_settings(const Context& context) {
   settings.identity = identity_of(context.spec, NodeId{});
   settings.seeds = addresses_of(context.spec);
   for (const cluster::NodeView& node : context.router.map().nodes) settings.seeds.push_back(node.address);
-  settings.files.client_name = "claudefs " + (context.console != nullptr ? context.console->noun : "web");
+  const char* const process = context.gateway != nullptr ? "web" : "server";
+  settings.files.client_name = "claudefs " + (context.console != nullptr ? context.console->noun : process);
   settings.connect_within = kCommandTimeout;
   if (context.gateway != nullptr)
     settings.connect_within = settings.patience = settings.routing.give_up_after = kRequestTimeout;

@@ -51,7 +51,7 @@ struct Context {
   const cluster::ClusterSpec& spec;
   net::Client& rpc;
   cluster::Router& router;
-  Gateway* gateway = nullptr;  // exactly one of these two is set
+  Gateway* gateway = nullptr;  // one of these two is set, except in a server
   Console* console = nullptr;
   client::FileSystem* files = nullptr;  // within in_session()
 };

@@ -2,7 +2,9 @@
 
 #include "base/probe.h"
 #include "meta/audit.h"
-#include "meta/quota.h"
+#include "meta/detail/owner_quotas.h"
+#include "meta/detail/quota.h"
+#include "meta/quota_changes.h"
 #include "meta/volumes.h"
 
 namespace claudefs::simulator {
@@ -57,7 +59,46 @@ runtime::Task<void> set_later(Server* server, runtime::Duration after, meta::Set
   (void)co_await service.call_op(meta::home_of(op.subject, service.shard_count()), op).result();
 }
 
+runtime::Task<void> import_later(Server* server, runtime::Duration after, meta::ChangeQuotas op) {
+  co_await server->machine->executor().sleep(after);
+  if (!server->serves()) co_return;
+  if (co_await server->node->service().call_op(ShardId{0}, op).result())
+    CFS_PROBE(sim_quotas_imported, "defaults and several limits are changed at once");
+}
+
+meta::ChangeQuotas draw_import(sim::RandomStream& random, VolumeId volume) {
+  meta::ChangeQuotas op{random.between(1, u64{1} << 62), {}};
+  for (u64 left = random.between(1, 4); left != 0; --left) {
+    meta::QuotaSubject subject = draw_subject(random, volume, false);
+    if (meta::is_owner_kind(subject.kind) && random.coin()) subject = meta::default_subject_of(subject);
+    op.changes.push_back(
+        {subject, random.chance(250'000) ? std::nullopt : std::optional(draw_limits(random))});
+  }
+  return op;
+}
+
 }  // namespace
+
+std::optional<std::string> unenforced_limit(const std::vector<const meta::ReadContext*>& shards) {
+  const auto change =
+      shards.front()->load<meta::QuotaChangeRecord>(meta::owner_table_key(meta::OwnerTable::change));
+  if (change && change->awaited != 0) return "a change of quotas is never finished";
+  const std::string rows = meta::key_of_table(meta::Table::quota_use);
+  std::optional<std::string> found;
+  for (const meta::ReadContext* shard : shards)
+    shard->scan(rows, rows, [&](std::string_view key, std::string_view) {
+      const meta::QuotaSubject subject = meta::subject_of_quota_key(key);
+      const meta::ReadContext& home = *shards[meta::home_of(subject, shard->shard_count()).value];
+      const meta::QuotaLimits limits =
+          meta::limits_in_force(home, subject, meta::load_limit(home, subject).limits);
+      const meta::QuotaRecord record = meta::load_quota(*shard, subject);
+      if ((limits.limits_bytes() && !record.bytes_limited) ||
+          (limits.limits_inodes() && !record.inodes_limited))
+        found = fmt::format("shard {} does not enforce the limits of {}", shard->shard(), to_string(subject));
+      return !found;
+    });
+  return found;
+}
 
 void change_limits(Cluster& cluster, const Plan& plan, u32 round) {
   sim::RandomStream random(plan.seed, "limits", round);
@@ -72,6 +113,11 @@ void change_limits(Cluster& cluster, const Plan& plan, u32 round) {
     const meta::SetQuota op{subject, draw_limits(random)};
     if (server.serves()) server.scope->spawn(set_later(&server, after, op));
   }
+  sim::RandomStream imports(plan.seed, "imports of quotas", round);
+  if (plan.limits == 0 || !sim::RandomStream(plan.seed, "default quotas").coin()) return;
+  Server& server = *cluster.servers()[imports.between(0, cluster.servers().size() - 1)];
+  const runtime::Duration after = imports.between_times(0s, plan.round_time);
+  if (server.serves()) server.scope->spawn(import_later(&server, after, draw_import(imports, volume)));
 }
 
 }  // namespace claudefs::simulator

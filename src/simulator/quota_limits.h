@@ -6,8 +6,11 @@
 namespace claudefs::simulator {
 
 // Sets, changes and removes quota limits at random moments of a round, as an operator would: for the users
-// and groups of the workload, for the volume, and for directories. If the server dies meanwhile, the change
-// may have happened or not.
+// and groups of the workload, for the volume, and for directories, singly and as imports with defaults. If
+// the server dies meanwhile, the change may have happened or not.
 void change_limits(Cluster& cluster, const Plan& plan, u32 round);
+
+// Finds a shard that would let a subject grow without asking its home, although limits apply to it.
+std::optional<std::string> unenforced_limit(const std::vector<const meta::ReadContext*>& shards);
 
 }  // namespace claudefs::simulator

@@ -93,6 +93,7 @@ CASES = [
     act("changes", "default --consumer new", "changes enable"),
     act("trash restore", "-r / --volume theirs"), act("trash empty", "--volume theirs"),
     act("quota set", "--volume theirs --inodes 999"), act("quota clear", "--volume theirs"),
+    act("quota import", "{work}/quotas.csv --volume theirs"),
     act("qos set", "--volume theirs --max-ops 9999"), act("qos clear", "--tenant rival"),
     act("snapshot create", "theirs@new"), act("snapshot hold", "theirs@old"), act("snapshot restore", "theirs@old"),
     act("snapshot delete", "theirs@spare"), act("clone", "theirs@old copy"),
@@ -181,6 +182,7 @@ class Tenants:
                      f"s3 bucket add {SECRET} theirs", "changes theirs --consumer reader"):
             self.admin(line)
         Path(work, "empty").mkdir()
+        Path(work, "quotas.csv").write_text("kind,id,limit_inodes\nuser,4711,9\nuser,4712,9\n")
         Path(work, "audit.jsonl").write_text(self.admin("audit export theirs"))
         Path(work, "hook").write_text("A" * 44)
         admin(pg, "changes", "theirs", "--consumer", SECRET, "--webhook", store, "--secret-file", f"{work}/hook",

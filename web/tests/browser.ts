@@ -304,6 +304,10 @@ async function space() {
   await press("Inodes", card("Users"));
   await press("Inodes", card("Users"));
   await seeOrder("Users", ["daemon"]);
+  await visit("Capacity", "Usage and quotas");
+  await press("Directories");
+  await row(/home.*\/ada/).waitFor();
+  await shoot("quotas-directories");
 }
 
 async function clientsAndExports() {

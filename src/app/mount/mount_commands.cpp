@@ -102,7 +102,7 @@ runtime::Task<Result<MountAnswer>> answer(Mount& mount, AskedMount asked) {
   else if (asked.question.search)
     out.search = co_await search_for_user(mount, std::move(asked));
   else if (asked.question.quota.asked)
-    out.quota = co_await answer_quota(files, asked.caller, std::move(asked.question.quota));
+    out.quota = co_await answer_quota(env, files, asked.caller, std::move(asked.question.quota));
   else if (!asked.question.flash.paths.empty())
     out.flash = co_await answer_flash(env, files, asked.caller, std::move(asked.question.flash));
   else if (asked.question.empty_trash)

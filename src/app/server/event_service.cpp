@@ -12,14 +12,18 @@
 #include "manage/local/own_thread.h"
 #include "manage/reports/event_report.h"
 #include "manage/reports/status_alerts.h"
+#include "manage/soft_quota_alerts.h"
 #include "node/node.h"
 #include "runtime/deadline.h"
+#include "runtime/periodic.h"
 
 namespace claudefs::app {
 namespace {
 
 using EventBatch = std::vector<events::Event>;
 constexpr runtime::Duration kSendTimeout = std::chrono::seconds(25);
+// Two more runs of the command must fit into events::kClaimSeconds.
+constexpr runtime::Duration kOwnerMailsWithin = std::chrono::seconds(15);
 
 // The URL may contain a token, so errors leave it out.
 runtime::Task<Result<void>> post_events(node::Node* node, const AlertOptions* options, EventBatch batch) {
@@ -40,9 +44,9 @@ runtime::Task<Result<void>> post_events(node::Node* node, const AlertOptions* op
   co_return Result<void>();
 }
 
-runtime::Task<Result<void>> mail_events(node::Node* node, const AlertOptions* options, EventBatch batch) {
+runtime::Task<Result<void>> run_alert_command(node::Node* node, std::string line, EventBatch batch) {
   const auto outcome = std::make_shared<Result<void>>();
-  const auto send = [outcome, line = options->command, mail = events_mail(node->options().spec.name, batch)] {
+  const auto send = [outcome, line, mail = events_mail(node->options().spec.name, batch)] {
     *outcome = pipe_to_unattended(line, mail);
   };
   if (!co_await run_on_own_thread(node->env(), kSendTimeout, send))
@@ -51,8 +55,38 @@ runtime::Task<Result<void>> mail_events(node::Node* node, const AlertOptions* op
   co_return Result<void>();
 }
 
-runtime::Task<Result<events::Observation>> observe_cluster(node::Node* node, cluster::Router* router) {
-  co_return observation_of(co_await ask_status(node->env(), node->rpc(), *router));
+// An event with an owner gets a message of its own. If that fails, it goes with the others, so that one bad
+// address holds back nothing.
+runtime::Task<Result<void>> mail_events(node::Node* node, const AlertOptions* options, EventBatch batch) {
+  const runtime::Instant end = node->env().now() + kOwnerMailsWithin;
+  EventBatch others;
+  for (events::Event& event : batch) {
+    if (const std::string owner = owner_to_mail(event); !owner.empty() && node->env().now() < end) {
+      const std::string line = fmt::format("export CLAUDEFS_OWNER={}; {}", owner, options->command);
+      if (co_await run_alert_command(node, line, EventBatch(1, event)).result()) continue;
+    }
+    others.push_back(std::move(event));
+  }
+  if (!others.empty()) co_await run_alert_command(node, options->command, std::move(others));
+  co_return Result<void>();
+}
+
+runtime::Task<Result<events::Observation>> observe_cluster(node::Node* node, cluster::Router* router,
+                                                           runtime::Condition* observed) {
+  const events::Observation seen = observation_of(co_await ask_status(node->env(), node->rpc(), *router));
+  if (seen.is_complete) observed->notify_all();
+  co_return seen;
+}
+
+// It follows the recorder's observations, but does not delay them while it looks for names and paths.
+runtime::Task<void> alert_owners(node::Node* node, cluster::Router* router, runtime::Condition* observed) {
+  Context context{node->env(), node->options().spec, node->rpc(), *router};
+  for (;;) {
+    co_await observed->wait();
+    const Result<void> recorded = co_await record_soft_quota_alerts(&context, &node->clock().env()).result();
+    if (recorded || recorded.error().code != Errc::unsupported)
+      runtime::report_outcome("soft_quota_alerts", recorded);
+  }
 }
 
 runtime::Task<Result<events::LoadRates>> observe_load(node::Node* node, cluster::Router* router) {
@@ -88,10 +122,14 @@ runtime::Task<void> serve_events(node::Node& node, const AlertOptions& options) 
   const std::unique_ptr<cluster::Router> router = cluster::Router::create(
       node.env(), node.rpc(), std::move(seeds), {.give_up_after = std::chrono::seconds(5)});
   runtime::Env& env = node.clock().env();
-  const events::Recorder recorder(
-      {env, *router, [&node] { return node.service().leads(events::kEventsShard); },
-       [&node] { return node.membership().map(); }, std::bind_front(observe_cluster, &node, router.get()),
-       std::bind_front(observe_load, &node, router.get())});
+  runtime::Condition observed(env.executor());
+  runtime::Scope owners(env.executor());
+  owners.spawn(alert_owners(&node, router.get(), &observed));
+  const events::Recorder recorder({env, *router,
+                                   [&node] { return node.service().leads(events::kEventsShard); },
+                                   [&node] { return node.membership().map(); },
+                                   std::bind_front(observe_cluster, &node, router.get(), &observed),
+                                   std::bind_front(observe_load, &node, router.get())});
   const auto start_notifier = [&](events::Channel channel, const std::string& option, auto send) {
     auto notifier = std::make_shared<events::Notifier>(events::Notifier::Parts{
         env, *router, self, channel, [&option] { return !option.empty(); },

@@ -1,25 +1,29 @@
 // The usage and limits of volumes, users, groups and directories. docs/quotas.md
-#include <grp.h>
-#include <pwd.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cerrno>
+#include <charconv>
 #include <cstdio>
 #include <map>
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 
-#include "client/directory_paths.h"
 #include "client/quota.h"
 #include "manage/core/cluster_access.h"
+#include "manage/core/quota_admin.h"
+#include "manage/core/quota_csv.h"
 #include "manage/core/tenant_admin.h"
 #include "manage/core/volume_admin.h"
 #include "manage/local/mount_socket.h"
 #include "manage/local/mounted_path.h"
+#include "manage/local/owner_table.h"
 #include "manage/local/process.h"
 #include "manage/operation.h"
+#include "manage/ops/quota_import.h"
+#include "manage/quota_paths.h"
 #include "manage/reports/quota_report.h"
 #include "manage/reports/text.h"
 #include "manage/with_owner_names.h"
@@ -29,22 +33,18 @@
 namespace claudefs::manage {
 namespace {
 
-using client::QuotaTable;
 using meta::QuotaKind;
 using meta::QuotaSubject;
 
 constexpr runtime::Duration kQuotaPropagation = std::chrono::seconds(1);  // to the mounts
-constexpr u64 kMaxGraceSeconds = u64{3650} * 86'400;
 
-template <class Entry>
-Result<u64> id_of(const std::string& text, const char* what, Entry* (*find)(const char*),
-                  u32 (*id)(const Entry&)) {
-  if (const Entry* entry = find(text.c_str())) return id(*entry);
+Result<u64> id_of(const std::string& text, OwnerKind kind) {
+  if (const std::optional<u32> id = OwnerTable(kind).id_of(text)) return *id;
   char* end = nullptr;
   const unsigned long number = std::strtoul(text.c_str(), &end, 10);
   if (end != text.c_str() && *end == '\0' && number <= UINT32_MAX) return number;
-  return fail(Errc::invalid_argument,
-              fmt::format("this machine knows no {} {}; give the number", what, text));
+  return fail(Errc::invalid_argument, fmt::format("this machine knows no {} {}; give the number",
+                                                  kind == OwnerKind::user ? "user" : "group", text));
 }
 
 // The inode numbers that a mount shows are those of the cluster.
@@ -63,24 +63,54 @@ Result<void> choose_quota_directory(const Console& console, const std::string& p
   // With names=fast the servers may not know a new directory yet.
   if (mounted->is_directory) TRY(sync_directory(path));
   call.id = mounted->volume;
-  call.body.update({{"kind", "directory"}, {"inode", mounted->inode.value}});
+  call.body.update({{"kind", "directory"}, {"inode", mounted->inode.value}, {"path", mounted->path}});
+  return {};
+}
+
+// Released scripts rely on `default`, so only the options for defaults follow the working directory.
+Result<void> choose_quota_volume(const Console& console, Call& call, bool follows_mount) {
+  if (!call.id.empty()) return {};
+  call.id = meta::kDefaultVolumeName;
+  const Result<std::optional<std::string>> here = volume_of_working_directory(console);
+  if (follows_mount && !here) return fail(here.error().code, here.error().text + "; pass --volume");
+  const std::string mounted = here.value_or(std::nullopt).value_or(call.id);
+  if (follows_mount)
+    call.id = mounted;
+  else if (mounted != call.id && may_read_cluster_file(console.cluster_file))
+    fmt::print(
+        stderr,
+        "claudefs: warning: this is for volume '{0}'; for '{1}', which is mounted here, pass --volume {1}\n",
+        call.id, mounted);
   return {};
 }
 
 Result<void> choose_quota_subject(Console& console, Call& call) {
   if (const auto path = call.text("directory")) return choose_quota_directory(console, *path, call);
-  if (call.id.empty()) call.id = meta::kDefaultVolumeName;
-  call.body["kind"] = "volume";
-  if (const auto user = call.text("user")) {
-    TRY_ASSIGN(const u64 id,
-               id_of<passwd>(*user, "user", ::getpwnam, [](const passwd& e) -> u32 { return e.pw_uid; }));
-    call.body.update({{"kind", "user"}, {"id", std::to_string(id)}});
-  } else if (const auto name = call.text("group")) {
-    TRY_ASSIGN(const u64 id, id_of<struct group>(*name, "group", ::getgrnam,
-                                                 [](const struct group& e) -> u32 { return e.gr_gid; }));
-    call.body.update({{"kind", "group"}, {"id", std::to_string(id)}});
-  }
+  call.body["kind"] = call.flag("default_user")    ? "default-user"
+                      : call.flag("default_group") ? "default-group"
+                                                   : "volume";
+  TRY(choose_quota_volume(console, call, call.body["kind"] != "volume"));
+  for (const auto& [option, kind] :
+       {std::pair("user", OwnerKind::user), std::pair("group", OwnerKind::group)})
+    if (const auto name = call.text(option)) {
+      TRY_ASSIGN(const u64 id, id_of(*name, kind));
+      call.body.update({{"kind", option}, {"id", std::to_string(id)}});
+    }
   return {};
+}
+
+// Releases have rounded a fraction of a byte to 0.
+Result<u64> parse_byte_limit(const Argument& argument, std::string_view text) {
+  double number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error != std::errc() || end != text.data() + text.size() || !(number > 0 && number < 0.5))
+    return parse_size(text);
+  static std::atomic_flag has_warned;  // a command line is parsed twice
+  if (!has_warned.test_and_set())
+    fmt::print(stderr,
+               "claudefs: warning: {0} {1} is 0 bytes, which removes the limit; did you mean {1}TiB?\n",
+               argument.spelling, text);
+  return 0;
 }
 
 Result<void> prepare_quota_change(Console& console, Call& call) {
@@ -95,11 +125,14 @@ Result<void> prepare_quota_change(Console& console, Call& call) {
 Result<meta::QuotaSubject> quota_subject_of(const Call& call, VolumeId volume) {
   if (call.body.contains("inode")) return QuotaSubject{QuotaKind::directory, volume, call.body["inode"]};
   const std::string kind = *call.text("kind");
-  if (kind == "volume" && call.text("id").value_or("0") == "0" && !call.text("path"))
-    return meta::QuotaSubject{QuotaKind::volume, volume, 0};
+  if (const std::optional<QuotaSubject> sample = subject_of_kind(kind);
+      sample && (kind == "volume" || meta::is_default_subject(*sample)) &&
+      call.text("id").value_or("0") == "0" && !call.text("path"))
+    return QuotaSubject{sample->kind, volume, sample->id};
   if ((kind != "user" && kind != "group") || call.text("path"))
-    return fail(Errc::invalid_argument,
-                "'kind' must be user or group with an 'id', directory with a 'path', or volume with neither");
+    return fail(
+        Errc::invalid_argument,
+        "'kind' must be user or group with an 'id', directory with a 'path', or another with neither");
   TRY_ASSIGN(const u64 id, web::parse_number("'id'", text_of(call, "id"), UINT32_MAX));
   return meta::QuotaSubject{kind == "user" ? QuotaKind::user : QuotaKind::group, volume, id};
 }
@@ -115,31 +148,47 @@ runtime::Task<Result<QuotaSubject>> find_quota_subject(Context* context, Call ca
   co_return quota_subject_of(call, volume.id);
 }
 
-Reply show_quotas(Context* context, QuotaTable table, TenantNames tenants = {}) {
-  VolumeNames names;
-  const meta::ListVolumesReply all = co_await context->router.call(ShardId{0}, meta::ListVolumes());
-  for (const meta::Volume& volume : all.volumes) names[volume.id] = volume.name;
-  context->show(format_quotas(table, names, false, tenants));
-  co_return Json::parse(format_quotas(table, names, true, tenants));
+runtime::Task<Result<void>> add_tenant_quotas(Context* context, Json* rows) {
+  const TenantAdmin admin{context->router};
+  for (const auto& [tenant, used, limit] : co_await admin.totals()) {
+    QuotaBook one;
+    one.table[tenant.quota_subject()] = {used, {.hard = limit}};
+    if (!limit.is_nothing()) one.own[tenant.quota_subject()] = {.hard = limit};
+    rows->emplace_back(quota_rows(one, {}).front())["tenant_name"] = tenant.name;
+  }
+  co_return Result<void>();
 }
 
-Reply report_quotas(Context* context, Call) {
-  QuotaTable table = co_await client::read_quotas(context->router);
-  const TenantAdmin admin{context->router};
-  TenantNames tenants;
-  for (const auto& [tenant, used, limit] : co_await admin.totals()) {
-    table[tenant.quota_subject()] = {used, {.hard = limit}};
-    tenants[tenant.id] = tenant.name;
-  }
-  co_return co_await show_quotas(context, std::move(table), std::move(tenants));
+Reply report_quotas(Context* context, Call call) {
+  QuotaBook book = co_await read_quota_book(context->router);
+  VolumeNames names;
+  for (const meta::Volume& volume : (co_await context->router.call(ShardId{0}, meta::ListVolumes())).volumes)
+    if (volume.state == meta::VolumeState::active || !call.flag("csv")) names[volume.id] = volume.name;
+  std::optional<VolumeId> only;
+  if (const auto name = call.text("volume"))
+    only = (co_await context->router.call(ShardId{0}, meta::FindVolume(*name))).id;
+  std::erase_if(book.table, [&](const auto& entry) {
+    const auto& [subject, line] = entry;
+    const bool is_over = line.bytes_over_since != meta::Hlc{} || line.inodes_over_since != meta::Hlc{};
+    return subject.volume != only.value_or(subject.volume) || (call.flag("over") && !is_over) ||
+           (call.flag("csv") && !names.contains(subject.volume));
+  });
+  Json rows = quota_rows(book, names);
+  if (!only && !call.flag("over")) co_await add_tenant_quotas(context, &rows);
+  const Result<void> named = co_await add_quota_paths(context, &rows).result();
+  if (call.flag("csv")) co_await named;
+  if (!named)
+    context->warn(fmt::format("claudefs: warning: some paths are missing: {}\n", named.error().text));
+  co_return rows;
 }
 
 Reply show_quota(Context* context, Call call) {
-  const QuotaSubject subject = co_await find_quota_subject(context, std::move(call));
-  QuotaTable table = co_await client::read_quotas(context->router);
-  QuotaTable one;
-  one[subject] = table[subject];
-  co_return co_await show_quotas(context, std::move(one));
+  const QuotaSubject subject = co_await find_quota_subject(context, call);
+  Json rows = quota_rows(co_await read_one_quota(context->router, subject), {{subject.volume, call.id}});
+  if (const auto path = call.text("path")) rows.front()["path"] = *path;
+  co_await add_owner_names(context->env, rows);
+  context->show(quotas_to_text(rows));
+  co_return rows;
 }
 
 // What counts for this user at a path, as the process behind the mount says it.
@@ -162,12 +211,31 @@ Result<void> show_own(const std::string& path, QuotaQuestion question) {
   return {};
 }
 
+void add_all_owner_names(Json& rows) {
+  OwnerTable users(OwnerKind::user), groups(OwnerKind::group);
+  for (Json& row : rows) {
+    const std::string kind = row["kind"];
+    if (kind != "user" && kind != "group") continue;
+    if (const std::string name = (kind == "user" ? users : groups).name_of(row["id"]); !name.empty())
+      row[kind + "_name"] = name;
+  }
+}
+
 Result<void> report_quotas_here(Console& console, const Call& call) {
-  if (call.text("path") || !may_read_cluster_file(console.cluster_file))
+  if (call.flag("csv") && console.json) return fail(Errc::invalid_argument, "choose --csv or --json");
+  const bool is_of_all = call.text("volume") || call.flag("csv") || call.flag("over");
+  if (is_of_all && call.text("path"))
+    return fail(Errc::invalid_argument,
+                "a path shows your own quotas: leave it out with --volume, --csv or --over");
+  if (call.text("path") || (!is_of_all && !may_read_cluster_file(console.cluster_file)))
     return show_own(call.text("path").value_or("."), {.json = console.json});
-  TRY_ASSIGN(const Json result, perform(console, report_quotas, call, ClusterFile::any));
-  console.print(result);
-  return {};
+  TRY_ASSIGN(Json rows, perform(console, report_quotas, call, ClusterFile::any));
+  add_all_owner_names(rows);
+  console.print(rows);
+  if (console.json) return {};
+  const std::string text = call.flag("csv") ? quotas_to_csv(rows) : quotas_to_text(rows);
+  if (std::fputs(text.c_str(), stdout) != EOF && std::fflush(stdout) == 0) return {};
+  return fail_errno(errno, "standard output");
 }
 
 Result<void> show_quota_here(Console& console, const Call& call) {
@@ -179,20 +247,6 @@ Result<void> show_quota_here(Console& console, const Call& call) {
   TRY_ASSIGN(const Json result, perform(console, show_quota, call, ClusterFile::any));
   console.print(result);
   return {};
-}
-
-// Counts what the directory already contains.
-runtime::Task<Result<void>> count_quota_directory(Context* context, QuotaSubject subject, std::string path) {
-  const auto show = [context](const meta::CountDirectoryReply& so_far) {
-    context->progress("files and directories counted:", static_cast<u64>(so_far.counted.inodes), 0);
-  };
-  const meta::CountDirectoryReply done = co_await client::count_directory(context->router, subject, show);
-  if (done.linked != 0)
-    context->warn(fmt::format(
-        "{} files in it had several names when they were counted. They are charged to it, also where another "
-        "name is elsewhere: `find {} ! -type d -links +1` lists them.\n",
-        done.linked, path));
-  co_return Result<void>();
 }
 
 // Limits that are not given stay unchanged.
@@ -212,15 +266,19 @@ Reply change_limits(Context* context, QuotaSubject subject, Call call) {
     // It comes first, because it ends the limits of a removed directory that had the same id.
     co_await count_quota_directory(context, subject, text_of(call, "directory"));
   }
-  QuotaTable table = co_await client::read_quotas(context->router);
-  const meta::QuotaLimits& old = table[subject].limits;
-  if (call.flag("create_only") && (old.hard.bytes | old.hard.inodes | old.soft.bytes | old.soft.inodes) != 0)
+  const QuotaBook book = co_await read_one_quota(context->router, subject);
+  if (call.flag("create_only") && book.own.contains(subject))
     co_return fail(Errc::exists,
                    fmt::format("this {} has a quota already: edit that one", text_of(call, "kind")));
-  const meta::QuotaLimits limits = co_await changed_limits(old, call);
-  co_await client::set_quota(context->router, subject, limits);
+  const meta::QuotaLimits limits = co_await changed_limits(book.table.at(subject).limits, call);
+  const bool exempts = !is_limited(limits) && meta::may_follow_default(subject) &&
+                       book.own.contains(meta::default_subject_of(subject));
+  if (exempts || meta::is_default_subject(subject))
+    co_await change_quotas(context->env, context->router, std::vector(1, meta::QuotaChange(subject, limits)));
+  else
+    co_await client::set_quota(context->router, subject, limits);
   if (context->console == nullptr) co_return Json::object();
-  co_await context->env.executor().sleep(kQuotaPropagation);
+  co_await await_quotas_at_mounts(context);
   co_return co_await show_quota(context, std::move(call));
 }
 
@@ -234,15 +292,26 @@ Reply set_directory_quota(Context* context, Call call) {
 }
 
 Reply set_quota_limits(Context* context, Call call) {
-  if (call.text("kind") == "directory" && call.text("path"))
+  if (call.text("kind") == "directory" && call.text("path") && !call.body.contains("inode"))
     co_return co_await in_volume<set_directory_quota>(context, std::move(call));
   const QuotaSubject subject = co_await find_quota_subject(context, call);
   co_return co_await change_limits(context, subject, std::move(call));
 }
 
 Reply clear_quota(Context* context, Call call) {
-  const QuotaSubject subject = co_await find_quota_subject(context, std::move(call));
-  co_await client::set_quota(context->router, subject, meta::QuotaLimits());
+  const QuotaSubject subject = co_await find_quota_subject(context, call);
+  if (meta::is_default_subject(subject))
+    co_await change_quotas(context->env, context->router, std::vector(1, meta::QuotaChange(subject)));
+  else
+    co_await client::set_quota(context->router, subject, meta::QuotaLimits());
+  std::string whose = text_of(call, "kind");
+  for (const char* option : {"user", "group", "path"})
+    if (const auto name = call.text(option)) whose += " " + printable_path(*name);
+  context->show(
+      fmt::format("removed the limits of {}volume '{}'\n", whose == "volume" ? "" : whose + " in ", call.id));
+  if (!meta::may_follow_default(subject)) co_return Json::object();
+  if (is_limited((co_await read_one_quota(context->router, subject)).table.at(subject).limits))
+    context->show("the volume's default applies now\n");
   co_return Json::object();
 }
 
@@ -259,21 +328,24 @@ Json largest_first(Json items, std::size_t max = SIZE_MAX) {
   return items;
 }
 
-Json quota_items(const client::QuotaTable& table, const VolumeNames& names) {
-  Json items = Json::parse(format_quotas(table, names, true));
+Json quota_items(const QuotaBook& book, const VolumeNames& names) {
+  Json items = quota_rows(book, names);
   for (Json& item : items)
     item["id"] = item["id"].dump();  // an inode number does not fit a JavaScript number
   return items;
 }
 
+// Only the requested page gets paths, which cost listings. Viewers see no names of files.
 Reply list_quotas(Context* context, Call call) {
   const VolumeNames names = co_await admin::read_volume_names(context->router);
-  const client::QuotaTable table = co_await client::read_quotas(context->router);
-  Json items = quota_items(table, names);
+  QuotaBook book = co_await read_quota_book(context->router);
   if (const std::string kind = text_of(call, "kind"); !kind.empty())
-    std::erase_if(items.get_ref<Json::array_t&>(),
-                  [&kind](const Json& item) { return item["kind"] != kind; });
-  co_return largest_first(std::move(items));
+    std::erase_if(book.table, [&kind](const auto& entry) { return kind_name_of(entry.first) != kind; });
+  Json items = largest_first(quota_items(book, names));
+  co_await add_owner_names(context->env, items);
+  Json page = co_await web::page_of(call, std::move(items));
+  if (call.user.role >= Role::operator_) (void)co_await add_quota_paths(context, &page["items"]).result();
+  co_return page;
 }
 
 Reply get_space(Context* context, Call) {
@@ -304,26 +376,42 @@ Reply get_space(Context* context, Call) {
   co_return Json{{"bytes", total}, {"volumes", largest_first(std::move(items), kMaxSpaceVolumes)}};
 }
 
-// Only the requested page gets paths, which cost listings.
 Reply list_directories(Context* context, Call call) {
-  const meta::Volume volume = context->files->volume();
-  client::QuotaTable table = co_await client::read_quotas(context->router);
-  std::erase_if(table, [&volume](const auto& entry) {
+  const meta::Volume volume = co_await context->router.call(ShardId{0}, meta::FindVolume(call.id));
+  QuotaBook book = co_await read_quota_book(context->router);
+  std::erase_if(book.table, [&volume](const auto& entry) {
     return entry.first.kind != QuotaKind::directory || entry.first.volume != volume.id;
   });
   const VolumeNames names = {{volume.id, volume.name}};
-  Json page = co_await web::page_of(call, largest_first(quota_items(table, names)));
-  client::DirectoryPaths paths(*context->files);
-  for (Json& item : page["items"]) {
-    const Result<std::string> path =
-        co_await paths.path_of(InodeId{std::stoull(item["id"].get<std::string>())}).result();
-    if (!path && is_retryable(path.error().code)) co_return fail(path.error());
-    item["path"] = path.value_or("");
-  }
+  Json page = co_await web::page_of(call, largest_first(quota_items(book, names)));
+  co_await add_quota_paths(context, &page["items"]);
   co_return page;
 }
 
 }  // namespace
+
+Result<std::optional<std::string>> volume_of_working_directory(const Console& console) {
+  TRY_ASSIGN(const std::optional<MountedPath> mounted, PathLocator().locate("."));
+  if (!mounted || is_of_other_cluster(*mounted, console.cluster_file)) return std::nullopt;
+  return mounted->volume;
+}
+
+runtime::Task<void> await_quotas_at_mounts(Context* context) {
+  co_await context->env.executor().sleep(kQuotaPropagation);
+}
+
+runtime::Task<Result<void>> count_quota_directory(Context* context, QuotaSubject subject, std::string path) {
+  const auto show = [context](const meta::CountDirectoryReply& so_far) {
+    context->progress("files and directories counted:", static_cast<u64>(so_far.counted.inodes), 0);
+  };
+  const meta::CountDirectoryReply done = co_await client::count_directory(context->router, subject, show);
+  if (done.linked != 0)
+    context->warn(fmt::format(
+        "{} files in it had several names when they were counted. They are charged to it, also where another "
+        "name is elsewhere: `find {} ! -type d -links +1` lists them.\n",
+        done.linked, path));
+  co_return Result<void>();
+}
 
 void add_quota_operations(Table& table) {
   const Access reads{Role::viewer, Tenants::refused, Audit::never},
@@ -335,14 +423,24 @@ void add_quota_operations(Table& table) {
       arg::text("--directory", "of all that is in this directory: a path in a mount")
           .excludes("--user|--group")
           .command_only(),
-      arg::text("kind", "what is limited").one_of("volume|user|group|directory").required().request_only(),
+      arg::flag("--default-user", "of each user without limits of their own; in a mount, in its volume")
+          .excludes("--user|--group|--directory")
+          .command_only(),
+      arg::flag("--default-group", "the same for each group")
+          .excludes("--user|--group|--directory|--default-user")
+          .command_only(),
+      arg::text("kind", "what is limited")
+          .one_of("volume|user|group|directory|default-user|default-group")
+          .required()
+          .request_only(),
       arg::text("id", "the name or number of a user or group").request_only(),
       arg::text("path", "of a directory; its first quota waits until its contents are counted")
           .request_only()};
   const Arguments limits = {
-      arg::size("--bytes", "hard limit, such as 10GiB").named("limit_bytes"),
+      arg::size("--bytes", "hard limit, such as 10GiB").named("limit_bytes").parsed_by(parse_byte_limit),
       arg::count("--inodes", "hard limit on files, directories and links").named("limit_inodes"),
-      arg::size("--soft-bytes", "limit that may be exceeded for the grace period"),
+      arg::size("--soft-bytes", "limit that may be exceeded for the grace period")
+          .parsed_by(parse_byte_limit),
       arg::count("--soft-inodes", "the same for files, directories and links"),
       arg::decimal("--grace-days", "how long a soft limit may be exceeded (7)")
           .in("days")
@@ -353,14 +451,23 @@ void add_quota_operations(Table& table) {
           .within(0, kMaxGraceSeconds)
           .request_only()};
   table.group("quota", "limit and show what volumes, users, groups and directories use");
-  table.add(
-      {.command = "quota report",
-       .summary = "show all usage and limits, or those that apply to you",
-       .access = reads,
-       .arguments = {arg::text(
-           "path",
-           "show what applies to you there, in a mount; users without the cluster file see nothing else")},
-       .local = report_quotas_here});
+  table.add({.command = "quota report",
+             .summary = "show all usage and limits, or those that apply to you",
+             .access = reads,
+             .arguments = {arg::text("path",
+                                     "show what applies to you there, in a mount; users without the cluster "
+                                     "file see nothing else"),
+                           arg::text("--volume", "only this volume"),
+                           arg::flag("--over", "only what is over a soft limit"),
+                           arg::flag("--csv", "for spreadsheets and `quota import`")},
+             .local = report_quotas_here});
+  table.add({.command = "quota import",
+             .summary = "set the limits in a CSV file, all or none",
+             .access = {Role::operator_, Tenants::refused, Audit::always},
+             .arguments = {arg::text("file", "as `quota report --csv` writes it").required(),
+                           arg::text("--volume", "of rows that name none; default: that of this directory"),
+                           arg::flag("-n,--dry-run", "only show the differences")},
+             .local = import_quotas});
   table.add({.command = "quota show",
              .summary = "show the usage and limits of one volume, user, group or directory",
              .access = reads,
@@ -376,7 +483,7 @@ void add_quota_operations(Table& table) {
              .prepare = prepare_quota_change,
              .accepts = ClusterFile::any});
   table.add({.command = "quota clear",
-             .summary = "remove all limits of one volume, user, group or directory",
+             .summary = "remove the limits of one volume, user, group or directory; a default then applies",
              .access = {Role::operator_, Tenants::refused, Audit::always},
              .arguments = subject,
              .run = clear_quota,
@@ -386,7 +493,7 @@ void add_quota_operations(Table& table) {
              .summary = "usage and limits, largest first",
              .access = reads,
              .arguments = {arg::text("kind", "only this kind")},
-             .run = with_owner_names<list_quotas>});
+             .run = list_quotas});
   table.add({.route = {"GET /space", "getSpace", "SpaceMap"},
              .summary = "the 100 largest volumes, each with its 30 largest users and groups",
              .access = reads,
@@ -394,7 +501,7 @@ void add_quota_operations(Table& table) {
   table.add({.route = {"GET /volumes/{volume}/directories", "listDirectoryQuotas", "QuotaPage"},
              .summary = "directories with a quota, largest first, with their paths",
              .access = {Role::operator_, Tenants::own_volume, Audit::never},
-             .run = in_volume<list_directories>});
+             .run = list_directories});
 }
 
 }  // namespace claudefs::manage

@@ -1,22 +1,27 @@
 #include "manage/reports/event_report.h"
 
 #include <algorithm>
+#include <cctype>
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 
 #include "manage/reports/json_text.h"
 #include "manage/reports/text.h"
+#include "manage/soft_quota_alerts.h"
 
 namespace claudefs::manage {
 
 nlohmann::json topic_json(const events::Topic& topic) {
   using nlohmann::json;
-  return {{"kind", topic.kind},
-          {"severity", name_of(topic.severity)},
-          {"text", topic.text},
-          {"node", topic.node == NodeId{} ? json() : json(topic.node.value)},
-          {"volume", topic.volume.empty() ? json() : json(topic.volume)}};
+  json out = {{"kind", topic.kind},
+              {"severity", name_of(topic.severity)},
+              {"text", topic.text},
+              {"node", topic.node == NodeId{} ? json() : json(topic.node.value)},
+              {"volume", topic.volume.empty() ? json() : json(topic.volume)}};
+  if (topic.kind != kSoftQuotaAlert) return out;
+  if (const json subject = web::parse_shallow(topic.object); subject.is_object()) out.update(subject);
+  return out;
 }
 
 nlohmann::json event_json(const events::Event& event) {
@@ -53,6 +58,16 @@ std::string events_mail(std::string_view cluster, const std::vector<events::Even
       "Subject: {}\nMIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\n\n", printable_path(subject));
   for (const events::Event& event : batch) mail += event_line(event_json(event)) + "\n";
   return mail;
+}
+
+std::string owner_to_mail(const events::Event& event) {
+  const nlohmann::json owner = topic_json(event.topic).value("owner", nlohmann::json());
+  if (!owner.is_object() || !owner.value("name", nlohmann::json()).is_string()) return "";
+  const std::string name = owner["name"];
+  const auto is_plain = [](char c) {
+    return std::isalnum(static_cast<u8>(c)) != 0 || std::string_view("._-@").contains(c);
+  };
+  return std::ranges::all_of(name, is_plain) && !name.starts_with('-') ? name : "";
 }
 
 std::string events_webhook_body(std::string_view cluster, const std::vector<events::Event>& batch) {

@@ -5,14 +5,17 @@
 #include <map>
 #include <string>
 
+#include <nlohmann/json_fwd.hpp>
+
 #include "client/file_system.h"
 
 namespace claudefs::manage {
 
 using VolumeNames = std::map<VolumeId, std::string>;
-using TenantNames = std::map<u64, std::string>;
-std::string format_quotas(const client::QuotaTable& table, const VolumeNames& names, bool json,
-                          const TenantNames& tenants = {});
+struct QuotaBook;
+// An array with one object for each line. Callers add `path`, `user_name`, `group_name` and `tenant_name`.
+nlohmann::json quota_rows(const QuotaBook& book, const VolumeNames& names);
+std::string quotas_to_text(const nlohmann::json& rows);
 
 struct QuotaQuestion {
   bool asked = false;      // false: the question to the mount is another one
@@ -26,7 +29,7 @@ struct QuotaQuestion {
   }
 };
 // Errors: those of finding the path as `caller`; access_denied, if the one asked for is somebody else.
-runtime::Task<Result<std::string>> answer_quota(client::FileSystem& files, client::Caller caller,
-                                                QuotaQuestion question);
+runtime::Task<Result<std::string>> answer_quota(runtime::Env& env, client::FileSystem& files,
+                                                client::Caller caller, QuotaQuestion question);
 
 }  // namespace claudefs::manage

@@ -15,6 +15,7 @@
 #include "manage/reports/status_alerts.h"
 #include "manage/reports/text.h"
 #include "manage/reports/upgrade_report.h"
+#include "manage/soft_quota_alerts.h"
 #include "meta/quota.h"
 #include "meta/redundancy.h"
 #include "meta/volumes.h"
@@ -293,6 +294,10 @@ runtime::Task<Result<StatusReport>> ask_status(runtime::Env& env, net::Client& r
   for (std::size_t i = 0; i < std::min(report.racks.size(), report.storage.lost_with_racks.size()); ++i)
     report.racks[i].lost_bytes = report.storage.lost_with_racks[i];
   judge(report);
+  if (report.shards_without_leader != 0) co_return report;
+  for (const events::Topic& topic :
+       (co_await summarize_soft_quotas(env, router).result()).value_or(std::vector<events::Topic>()))
+    report.alerts.push_back(report.topics.emplace_back(topic).text);
   co_return report;
 }
 

@@ -53,9 +53,8 @@ void count(const ReadContext& shard, Census& census, std::string_view key, std::
       break;
     }
     case Table::quota_use: {
-      const Result<QuotaRecord> record = wire::decode<QuotaRecord>(as_bytes(value));
-      CFS_CHECK(record.has_value());
-      count(census.quota, subject_of_quota_key(key), *record);
+      const QuotaSubject subject = subject_of_quota_key(key);
+      count(census.quota, subject, load_quota(shard, subject));
       break;
     }
     case Table::quota_limit: {

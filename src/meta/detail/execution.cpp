@@ -1,4 +1,5 @@
 #include "meta/detail/execution.h"
+#include "meta/detail/owner_quotas.h"
 
 #include <algorithm>
 
@@ -56,7 +57,7 @@ class Execution::Context final : public ApplyContext {
     if (CFS_MUTANT(meta_message_lost) && number % 9 == 0) message.body = {};
     ApplyContext::store(outbox_key(to, number), message);
     run_.effect_.emitted = true;
-    run_.effect_.emitted_urgent |= kind < kFirstDataKind;
+    run_.effect_.emitted_urgent |= kind < kFirstDataKind || is_quota_change_message(kind);
   }
   bool lacks(const QuotaSubject& subject, const QuotaUse& need) override {
     if (may_refuse_) needs.needs.push_back({subject, need});

@@ -7,6 +7,7 @@
 #include "base/probe.h"
 #include "meta/commands.h"
 #include "meta/detail/allowance.h"
+#include "meta/detail/owner_quotas.h"
 #include "meta/hlc.h"
 #include "meta/image_ids.h"
 #include "meta/names.h"
@@ -160,16 +161,51 @@ bool is_within(const ReadContext& context, VolumeId volume, InodeId inner, Inode
   return outer == InodeId{} || std::ranges::find(around, subject) != around.end();
 }
 
+void set_limited(const ReadContext& context, const QuotaSubject& subject, QuotaRecord& record, bool bytes,
+                 bool inodes) {
+  const OwnersRecord owners = load_owners(context, subject);
+  const Metering metered = owners.of(subject.id);
+  record.bytes_limited = bytes || metered.bytes;
+  record.inodes_limited = inodes || metered.inodes;
+  record.bytes_only_metered = metered.bytes && !bytes;
+  record.inodes_only_metered = metered.inodes && !inodes;
+  if (record.bytes_only_metered) record.limited_since = std::max(record.limited_since, owners.since);
+}
+
 QuotaRecord load_quota(const ReadContext& context, const QuotaSubject& subject) {
-  return context.load<QuotaRecord>(quota_key(Table::quota_use, subject)).value_or(QuotaRecord{});
+  QuotaRecord record =
+      context.load<QuotaRecord>(quota_key(Table::quota_use, subject)).value_or(QuotaRecord{});
+  set_limited(context, subject, record, record.bytes_limited, record.inodes_limited);
+  return record;
 }
 
 void store_quota(ApplyContext& context, const QuotaSubject& subject, const QuotaRecord& record) {
   std::string key = quota_key(Table::quota_use, subject);
-  if (record.is_needed())
-    context.store(std::move(key), record);
+  if (!record.is_needed()) return context.remove(std::move(key));
+  QuotaRecord stored = record;
+  stored.bytes_limited &= !record.bytes_only_metered;
+  stored.inodes_limited &= !record.inodes_only_metered;
+  context.store(std::move(key), stored);
+}
+
+QuotaUse budget_change(const QuotaRecord& before, const QuotaRecord& after) {
+  QuotaUse moved;
+  if (after.bytes_limited != before.bytes_limited)
+    moved.bytes = after.bytes_limited ? before.use.bytes + before.reserved : -before.allowed.bytes;
+  if (after.inodes_limited != before.inodes_limited)
+    moved.inodes = after.inodes_limited ? before.use.inodes : -before.allowed.inodes;
+  return moved;
+}
+
+void note_limited(ApplyContext& context, bool was, bool is) {
+  LimitedRecord limited = context.load<LimitedRecord>(limited_key()).value_or(LimitedRecord{});
+  limited.rows += is ? 1 : 0;
+  limited.rows -= was ? 1 : 0;
+  limited.changed = context.hlc();
+  if (limited.rows != 0)
+    context.store(limited_key(), limited);
   else
-    context.remove(std::move(key));
+    context.remove(limited_key());
 }
 
 QuotaUse lack_of(const QuotaRecord& record, const QuotaUse& use) {

@@ -39,11 +39,20 @@ void expect_inode(ApplyContext& context, const Inode& inode);
 // Adds `use` to a row of `table`: quota_use or quota_recount. The shard holds what is added.
 void add_use(ApplyContext& context, Table table, const QuotaSubject& subject, const QuotaUse& use);
 
+// The figures are limited if the shard has heard so of the subject, or meters all owners of its kind.
 QuotaRecord load_quota(const ReadContext& context, const QuotaSubject& subject);
-// The record at the subject's home shard; empty if the subject has no limit.
+// The record at the subject's home shard. It has only the subject's own limits: see limits_in_force().
 QuotaLimitRecord load_limit(const ReadContext& context, const QuotaSubject& subject);
 void store_limit(ApplyContext& context, const QuotaSubject& subject, const QuotaLimitRecord& record);
 void store_quota(ApplyContext& context, const QuotaSubject& subject, const QuotaRecord& record);
+// Sets the figures that the shard has heard to be limited, and adds those that it meters.
+void set_limited(const ReadContext& context, const QuotaSubject& subject, QuotaRecord& record, bool bytes,
+                 bool inodes);
+// When a limit comes, the shard holds from then on what it uses. When it goes, the shard gives back what it
+// holds.
+QuotaUse budget_change(const QuotaRecord& before, const QuotaRecord& after);
+// Counts the shard's reasons to ask for grants, and makes clients ask again which limits apply.
+void note_limited(ApplyContext& context, bool was, bool is);
 // What the shard lacks to use `use` more, as far as the subject is limited.
 QuotaUse lack_of(const QuotaRecord& record, const QuotaUse& use);
 // What the shard holds but neither uses nor has reserved.

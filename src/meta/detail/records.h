@@ -80,8 +80,17 @@ struct QuotaRecord {
   // Of a directory: the next directory above it with a quota, which pays for all that this one pays for.
   InodeId within{};
   u64 linked = 0;  // of a directory: number of files with several names that were in it when counting began
+  // Not stored: the figure is limited only because all owners of the volume are metered (owner_quotas.h).
+  bool bytes_only_metered = false;
+  bool inodes_only_metered = false;
   bool is_limited() const { return bytes_limited || inodes_limited; }
-  bool is_needed() const { return !use.is_nothing() || is_limited() || reserved != 0 || within != InodeId{}; }
+  bool has_heard_limits() const {
+    return (bytes_limited && !bytes_only_metered) || (inodes_limited && !inodes_only_metered);
+  }
+  bool is_needed() const {
+    return !use.is_nothing() || has_heard_limits() || (is_limited() && !allowed.is_nothing()) ||
+           reserved != 0 || within != InodeId{};
+  }
   static auto fields(auto& self) {
     return field_list(self.use, self.bytes_limited, self.inodes_limited, self.allowed, self.reserved,
                       self.version, self.limited_since, self.within, self.linked);

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "meta/detail/charging.h"
+#include "meta/detail/owner_quotas.h"
 #include "meta/detail/quota.h"
 #include "meta/hlc.h"
 #include "meta/ops/ops.h"
@@ -56,8 +57,8 @@ void store_limit(ApplyContext& context, const QuotaSubject& subject, const Quota
 
 QuotaUse excess_of(const ReadContext& home, const QuotaSubject& subject, const QuotaUse& need, Hlc now) {
   const QuotaLimitRecord record = load_limit(home, subject);
+  const QuotaLimits limits = limits_in_force(home, subject, record.limits);
   const auto excess = [&](i64 QuotaUse::* figure, Hlc over_since) -> i64 {
-    const QuotaLimits& limits = record.limits;
     const i64 limit =
         limit_now(limits.hard.*figure, limits.soft.*figure, over_since, limits.grace_seconds, now).value;
     return limit == 0 || need.*figure <= 0 ? 0 : record.granted.*figure + need.*figure - limit;
@@ -72,24 +73,13 @@ Result<RecordQuota::Reply> apply_record_quota(ApplyContext& context, const Recor
   const QuotaLimits& limits = op.limits;
   if (std::min({limits.hard.bytes, limits.hard.inodes, limits.soft.bytes, limits.soft.inodes}) < 0)
     return fail(Errc::invalid_argument, "a limit below 0");
-  QuotaLimitRecord record = load_limit(context, op.subject);
-  record.limits = limits;
-  record.version = context.hlc();
-  if (limits.soft.bytes == 0) record.bytes_over_since = {};
-  if (limits.soft.inodes == 0) record.inodes_over_since = {};
-  store_limit(context, op.subject, record);
-  // `within` may have been found to be another directory meanwhile. Take the nearer of the two.
-  const InodeId known = load_quota(context, op.subject).within;
-  const bool is_nearer = is_within(context, op.subject.volume, known, op.within);
-  const LimitSubject message{op.subject, limits.limits_bytes(), limits.limits_inodes(), record.version,
-                             is_nearer ? known : op.within};
-  for (u16 shard = 0; shard < context.shard_count(); ++shard) context.emit(ShardId{shard}, message);
-  return RecordQuota::Reply{record.version};
+  announce_limits(context, op.subject, limits, op.within);
+  return RecordQuota::Reply{context.hlc()};
 }
 
 Result<GrantQuota::Reply> apply_grant_quota(ApplyContext& context, const GrantQuota& op) {
   QuotaLimitRecord record = load_limit(context, op.subject);
-  const QuotaLimits& limits = record.limits;
+  const QuotaLimits limits = limits_in_force(context, op.subject, record.limits);
   const Limit bytes_limit = limit_now(limits.hard.bytes, limits.soft.bytes, record.bytes_over_since,
                                       limits.grace_seconds, context.hlc());
   const Limit inodes_limit = limit_now(limits.hard.inodes, limits.soft.inodes, record.inodes_over_since,
@@ -141,7 +131,8 @@ Result<ListLimitsReply> read_limits(const ReadContext& context, const ListLimits
   context.scan(prefix, prefix, [&](std::string_view key, std::string_view value) {
     Result<QuotaLimitRecord> record = wire::decode<QuotaLimitRecord>(as_bytes(value));
     CFS_CHECK(record.has_value());
-    reply.rows.push_back({subject_of_quota_key(key), record->limits, record->granted,
+    const QuotaSubject subject = subject_of_quota_key(key);
+    reply.rows.push_back({subject, limits_in_force(context, subject, record->limits), record->granted,
                           record->bytes_over_since, record->inodes_over_since});
     return true;
   });

@@ -11,42 +11,22 @@
 namespace claudefs::meta {
 namespace {
 
-void note_limited(ApplyContext& context, bool was, bool is) {
-  LimitedRecord limited = context.load<LimitedRecord>(limited_key()).value_or(LimitedRecord{});
-  limited.rows += is ? 1 : 0;
-  limited.rows -= was ? 1 : 0;
-  limited.changed = context.hlc();
-  if (limited.rows != 0)
-    context.store(limited_key(), limited);
-  else
-    context.remove(limited_key());
-}
-
 void tell_home(ApplyContext& context, const QuotaSubject& subject, const QuotaUse& moved) {
   if (!moved.is_nothing()) context.emit(home_of(subject, context.shard_count()), QuotaMoved{subject, moved});
 }
 
-// When a limit comes, the shard holds from then on what it uses. When a limit goes, the shard gives back what
-// it holds.
 Result<Nothing> apply_limit_subject(ApplyContext& context, const LimitSubject& op) {
   if (op.charging) note_received(context);
   move_use(context, op.subject, load_quota(context, op.subject).within, op.within);
-  QuotaRecord record = load_quota(context, op.subject);
-  const bool was_limited = record.is_limited();
-  QuotaUse moved;
-  if (op.bytes != record.bytes_limited) {
-    moved.bytes = op.bytes ? record.use.bytes + record.reserved : -record.allowed.bytes;
-    record.bytes_limited = op.bytes;
-  }
-  if (op.inodes != record.inodes_limited) {
-    moved.inodes = op.inodes ? record.use.inodes : -record.allowed.inodes;
-    record.inodes_limited = op.inodes;
-  }
+  const QuotaRecord before = load_quota(context, op.subject);
+  QuotaRecord record = before;
+  set_limited(context, op.subject, record, op.bytes, op.inodes);
+  const QuotaUse moved = budget_change(before, record);
   record.allowed += moved;
   record.version = op.version;
   record.within = op.within;
-  if (!moved.is_nothing() || !was_limited) record.limited_since = context.hlc();
-  note_limited(context, was_limited, record.is_limited());
+  if (!moved.is_nothing() || !before.is_limited()) record.limited_since = context.hlc();
+  note_limited(context, before.has_heard_limits(), record.has_heard_limits());
   store_quota(context, op.subject, record);
   tell_home(context, op.subject, moved);
   return Nothing{};
@@ -92,7 +72,7 @@ Result<ReturnQuota::Reply> apply_return_quota(ApplyContext& context, const Retur
 
 Result<ReadQuotaRow::Reply> read_quota_row(const ReadContext& context, const ReadQuotaRow& op) {
   const QuotaRecord record = load_quota(context, op.subject);
-  return ReadQuotaRow::Reply{record.use, record.is_limited(), record.version, record.linked};
+  return ReadQuotaRow::Reply{record.use, record.has_heard_limits(), record.version, record.linked};
 }
 
 Result<ReserveQuotaReply> apply_reserve_quota(ApplyContext& context, const ReserveQuota& op) {

@@ -6,7 +6,7 @@
 #define CFS_META_FILES(X) \
   X(deleted_content) X(inline_content) X(partial_chunks) X(required_content) \
   X(address_users) X(addresses) X(allowance) X(audit) X(cache) X(cache_files) X(clients) X(commit_write) X(create) X(exports) X(file_locks) X(format) X(fragments) X(gateways) X(get_files) X(level) X(link) X(lookup) X(make_directory) \
-  X(nfs_locks) X(nodes) X(outbox) X(preconditions) X(purge) X(quota) X(quota_home) X(quota_part) X(read_directory) X(read_extents) \
+  X(nfs_locks) X(nodes) X(outbox) X(preconditions) X(purge) X(quota) X(quota_changes) X(quota_home) X(quota_part) X(soft_quotas) X(read_directory) X(read_extents) \
   X(recovery_directories) X(redundancy) X(remove_directory) X(removed_quotas) X(rename) X(restore) X(sessions) X(set_attributes) X(shared_directory) X(steps) X(tier) X(tier_policy) X(transactions) X(trash) X(unlink) \
   X(qos) X(tenants) X(usage) X(volumes) X(xattrs) \
   X(changed_rows) X(clones) X(images) X(snapshot_catalog) X(snapshot_cuts) X(snapshot_queries) \

@@ -5,10 +5,13 @@
 #include "meta/detail/charging.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
+#include "meta/detail/owner_quotas.h"
 #include "meta/detail/quota.h"
 #include "meta/detail/removed_quotas.h"
+#include "meta/level.h"
 #include "meta/ops/ops.h"
 #include "meta/service/trash_eviction.h"
+#include "meta/soft_quotas.h"
 #include "meta/tenants.h"
 #include "meta/warming.h"
 #include "runtime/periodic.h"
@@ -26,6 +29,10 @@ constexpr runtime::Duration kCountedWithin = 500ms;  // after that the client is
 constexpr runtime::Duration kMovedWithin = 500ms;    // enough for a message between two shards
 constexpr runtime::Duration kQuotaWatchEvery = 5s;
 constexpr int kRounds = 3;  // what shards return may be granted to others who ask
+
+bool exceeds_limit(const QuotaUse& use, const QuotaUse& limit) {
+  return (limit.bytes != 0 && use.bytes > limit.bytes) || (limit.inodes != 0 && use.inodes > limit.inodes);
+}
 
 }  // namespace
 
@@ -174,7 +181,9 @@ Task<Result<Buffer>> QuotaService::set_quota(Asked<SetQuota> asked) {
   SetQuotaReply reply;
   reply.unheard = co_await await_heard(op.subject, limited, done.version);
   // Take back what was granted under the old limits.
-  if (limited && reply.unheard.empty()) (void)co_await collect(op.subject, {}).result();
+  const bool is_bound =
+      metering_for(limits_in_force(service_.machine(asked.shard)->reader(), op.subject, op.limits)).any();
+  if (is_bound && reply.unheard.empty()) (void)co_await collect(op.subject, {}).result();
   co_return wire::encode(reply);
 }
 
@@ -195,6 +204,11 @@ Task<void> QuotaService::go_on_charging(ShardId shard, Term) {
                               shard);
       co_await service_.env().executor().sleep(5ms);  // gives other requests their turn
     }
+    while (co_await read_warmed(service_, shard, is_sweeping_owners)) {
+      runtime::report_outcome("quota_charge",
+                              co_await service_.propose_op(shard, ContinueOwnerSweep()).result(), shard);
+      co_await service_.env().executor().sleep(5ms);
+    }
   }
 }
 
@@ -208,7 +222,7 @@ Task<Result<Buffer>> QuotaService::quota_state(Asked<QuotaState> asked) {
   QuotaStateReply reply;
   reply.within = load_quota(service_.machine(asked.shard)->reader(), op.subject).within;
   const QuotaLimitRecord record = load_limit(service_.machine(asked.shard)->reader(), op.subject);
-  reply.limits = record.limits;
+  reply.limits = limits_in_force(service_.machine(asked.shard)->reader(), op.subject, record.limits);
   reply.bytes_over_since = record.bytes_over_since;
   reply.inodes_over_since = record.inodes_over_since;
   if (op.with_use || reply.limits.limits_bytes() || reply.limits.limits_inodes())
@@ -290,29 +304,72 @@ Task<Result<Buffer>> QuotaService::reserve_quota(Asked<ReserveQuota> asked) {
   co_return done;
 }
 
+// Usage is never above what was granted, so most subjects need no question to the shards.
 Task<void> QuotaService::watch_soft_limits(ShardId shard, Term) {
   const auto all_limits = [](const ReadContext& state) { return *read_limits(state, ListLimits{}); };
-  for (;;) {
+  for (Grants earlier;;) {
     co_await runtime::sleep_until_round(service_.env().executor(), kQuotaWatchEvery);
     const ListLimitsReply limits = co_await read_warmed(service_, shard, all_limits);
-    for (const ListLimitsReply::Row& row : limits.rows)
-      if (!row.limits.soft.is_nothing())
-        runtime::report_outcome("soft_quota", co_await watch(shard, row).result(), shard);
+    LimitRows due;
+    Grants beyond;
+    for (const ListLimitsReply::Row& row : limits.rows) {
+      const bool is_near_soft = exceeds_limit(row.granted, row.limits.soft) ||
+                                row.bytes_over_since != Hlc{} || row.inodes_over_since != Hlc{};
+      if (!is_near_soft && !exceeds_limit(row.granted, row.limits.hard)) continue;
+      beyond[row.subject] = row.granted;
+      const auto last = earlier.find(row.subject);
+      if (is_near_soft || last == earlier.end() || last->second != row.granted) due.push_back(row);
+    }
+    const Result<void> watched = co_await watch_all(shard, std::move(due), std::move(earlier)).result();
+    runtime::report_outcome("soft_quota", watched, shard);
+    earlier = watched ? std::move(beyond) : Grants();
   }
 }
 
-Task<Result<void>> QuotaService::watch(ShardId shard, ListLimitsReply::Row row) {
-  const QuotaUse use = co_await use_of_all(row.subject);
+Task<Result<std::vector<QuotaUse>>> QuotaService::uses_of_all(ShardId home,
+                                                              std::vector<QuotaSubject> subjects) {
+  std::vector<QuotaUse> sums(subjects.size());
+  if (co_await read_warmed(service_, home, level_of) < kSoftQuotaAlertLevel) {
+    for (std::size_t i = 0; i < sums.size(); ++i) sums[i] = co_await use_of_all(subjects[i]);
+    co_return sums;
+  }
+  const ReadQuotaUses query{std::move(subjects)};
+  std::vector<Task<Result<ReadQuotaUses::Reply>>> asked;
+  for (u16 shard = 0; shard < service_.shard_count(); ++shard)
+    asked.push_back(service_.call_op(ShardId{shard}, query));
+  for (const Result<ReadQuotaUses::Reply>& reply :
+       co_await runtime::join_all(service_.env().executor(), std::move(asked))) {
+    if (!reply) co_return fail(reply.error());
+    for (std::size_t i = 0; i < std::min(sums.size(), reply->uses.size()); ++i) sums[i] += reply->uses[i];
+  }
+  co_return sums;
+}
+
+Task<Result<void>> QuotaService::watch_all(ShardId shard, LimitRows rows, Grants earlier) {
+  if (rows.empty()) co_return Result<void>();
+  std::vector<QuotaSubject> subjects;
+  for (const ListLimitsReply::Row& row : rows) subjects.push_back(row.subject);
+  const std::vector<QuotaUse> uses = co_await uses_of_all(shard, std::move(subjects));
+  for (std::size_t i = 0; i < rows.size(); ++i)
+    co_await watch(shard, rows[i], uses[i], earlier[rows[i].subject] == rows[i].granted);
+  co_return Result<void>();
+}
+
+Task<Result<void>> QuotaService::watch(ShardId shard, ListLimitsReply::Row row, QuotaUse use, bool is_idle) {
   const QuotaUse& soft = row.limits.soft;
   const MarkSoft mark{row.subject, soft.bytes != 0 && use.bytes > soft.bytes,
                       soft.inodes != 0 && use.inodes > soft.inodes};
   const bool is_marked = (row.bytes_over_since != Hlc{}) == mark.bytes_over &&
                          (row.inodes_over_since != Hlc{}) == mark.inodes_over;
   if (!is_marked) co_await service_.propose_op(shard, mark);
-  // Nobody may use quota beyond the soft limit when the grace period is over, so take back what was granted.
-  const bool more_is_out = (mark.bytes_over && row.granted.bytes > use.bytes) ||
-                           (mark.inodes_over && row.granted.inodes > use.inodes);
-  if (more_is_out) co_await collect(row.subject, {});
+  // Nobody may use grants beyond a lowered hard limit, or beyond the soft limit after the grace period. An
+  // idle subject returns them so that it need not be watched.
+  const auto is_due = [&](i64 QuotaUse::* figure, bool is_over) {
+    const i64 granted = row.granted.*figure, hard = row.limits.hard.*figure;
+    return granted > use.*figure && (is_over || is_idle || (hard != 0 && granted > hard));
+  };
+  if (is_due(&QuotaUse::bytes, mark.bytes_over) || is_due(&QuotaUse::inodes, mark.inodes_over))
+    co_await collect(row.subject, {});
   co_return Result<void>();
 }
 

@@ -27,7 +27,7 @@ class QuotaService {
 
   // Leader tasks. This one notes when a soft limit is exceeded, and when it no longer is.
   runtime::Task<void> watch_soft_limits(ShardId shard, Term term);
-  // Charges a directory's content to its new quota, even if no client waits for that any more.
+  // Charges a directory's content to its new quota and sweeps owners, even if no client waits any more.
   runtime::Task<void> go_on_charging(ShardId shard, Term term);
 
  private:
@@ -35,7 +35,11 @@ class QuotaService {
   runtime::Task<Result<QuotaUse>> sum_of(Op op, QuotaUse Op::Reply::* figure, std::optional<ShardId> except);
   runtime::Task<Result<QuotaUse>> collect(QuotaSubject subject, std::optional<ShardId> except);
   runtime::Task<Result<QuotaUse>> use_of_all(QuotaSubject subject);
-  runtime::Task<Result<void>> watch(ShardId shard, ListLimitsReply::Row row);
+  using LimitRows = std::vector<ListLimitsReply::Row>;
+  using Grants = std::map<QuotaSubject, QuotaUse>;
+  runtime::Task<Result<std::vector<QuotaUse>>> uses_of_all(ShardId home, std::vector<QuotaSubject> subjects);
+  runtime::Task<Result<void>> watch_all(ShardId shard, LimitRows rows, Grants earlier);
+  runtime::Task<Result<void>> watch(ShardId shard, ListLimitsReply::Row row, QuotaUse use, bool is_idle);
   runtime::Task<std::vector<ShardId>> await_heard(QuotaSubject subject, bool limited, Hlc version);
   Result<void> check_home(ShardId shard, const QuotaSubject& subject) const;
   runtime::Task<Result<void>> begin_to_count(ShardId home, QuotaSubject subject);

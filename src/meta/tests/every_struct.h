@@ -15,6 +15,7 @@
 #include "meta/deleted_content.h"
 #include "meta/detail/change_log.h"
 #include "meta/detail/lock_table.h"
+#include "meta/detail/owner_quotas.h"
 #include "meta/detail/records.h"
 #include "meta/detail/region_queue.h"
 #include "meta/detail/removed_quotas.h"
@@ -53,6 +54,7 @@
 #include "meta/shard_machine.h"
 #include "meta/shared_directory.h"
 #include "meta/snapshot_space.h"
+#include "meta/soft_quotas.h"
 #include "meta/steps.h"
 #include "meta/tenants.h"
 #include "meta/tier.h"
@@ -73,6 +75,7 @@
   X(Inode) X(Dentry) X(Extent) X(Volume) X(Redundancy) X(TierPolicy) X(cluster::NodeMap) X(AppliedRecord) X(HlcRecord) X(NumberRecord) X(SessionRecord) \
   X(FileLocksRecord) X(LockTable) X(DomainKeyRecord) X(InlineRecord) X(InlineRegionRecord) X(OrphanRecord) X(TrashRecord) X(QuotaRecord) \
   X(QuotaLimitRecord) X(ReserveRecord) X(LimitedRecord) X(UnchargedRecord) X(ChargingRecord) X(RemovedQuotaRecord) \
+  X(OwnersRecord) X(QuotaChangeRecord) X(SoftQuotaAlert) \
   X(SuspensionRecord) X(ChangeLogHead) X(LastLockRecord) X(RecoveryDirectoryRecord) \
   X(RecountRecord) X(FragmentRecord) X(DecisionRecord) X(TokenRecord) X(EnrolledClient) X(Tier) X(Exports) X(CommandEntry) X(ProposedCommand) X(Outcome) X(QuotaNeeds)
 
@@ -109,6 +112,8 @@
   X(SetTierPolicy) X(ReadTierPolicies) X(TellTierPolicy) X(SetRedundancy) X(ReadRedundancy) X(TellRedundancy) X(WantChunks) X(ListQuota) X(RecountQuota) X(SetQuota) \
   X(QuotaState) X(ListLimits) X(ReserveQuota) X(TakeAllowance) X(ListTrash) X(EmptyTrash) X(ExpireTrash) X(FindEvictableTrash) X(EvictTrash) X(RestoreFile) \
   X(RetireQuota) X(ForgetRemovedQuota) X(RestoreQuota) X(RestoreXattr) \
+  X(ChangeQuotas) X(ReadQuotaChange) X(ListOwnerLimits) X(RecordQuotas) X(SweepOwners) X(ContinueOwnerSweep) X(QuotaPhaseDone) \
+  X(ListSoftQuotas) X(NoteSoftQuotaAlert) X(ReadQuotaUses) \
   X(SuspendSession) X(ResumeSession) X(RequireName) X(RequireFile) X(MakeRecoveryDirectory) \
   X(CountDeletedBytes) X(RepackRegions) X(ConsolidateRegions) X(QueueListedFiles) X(LimitGrowth) X(LogChanges) X(DetachSession) X(RoutedKeepAlive) \
   X(AuditInodes) X(AuditDentries) X(AuditExtents) X(AuditPending) X(RepairInode) X(RepairDentry) \

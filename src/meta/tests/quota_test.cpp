@@ -16,8 +16,10 @@
 #include "meta/detail/records.h"
 #include "meta/detail/removed_quotas.h"
 #include "meta/level.h"
+#include "meta/quota_changes.h"
 #include "meta/quota_directory.h"
 #include "meta/snapshots.h"
+#include "meta/soft_quotas.h"
 #include "meta/steps.h"
 #include "meta/tests/cluster.h"
 #include "meta/xattr_limit.h"
@@ -497,6 +499,137 @@ TEST(QuotaLimits, balance_whoever_leads_or_crashes) {
     EXPECT_EQ(world.cluster.loose_ends(), 0u);
     world.expect_balanced();
   }
+}
+
+// --- defaults and imports ---
+
+constexpr QuotaSubject kEveryUser{QuotaKind::user, VolumeId{1}, kEveryOwner};
+QuotaSubject user(u32 uid) { return {QuotaKind::user, VolumeId{1}, uid}; }
+
+struct Owners : Limits {
+  explicit Owners(u64 seed, std::size_t members = 1) : Limits(seed, members) {
+    EXPECT_TRUE(cluster.call(ShardId{0}, SetLevel{kQuotaChangesLevel}).has_value());
+  }
+  Errc begin(std::vector<QuotaChange> changes) {
+    return code_of(cluster.call(ShardId{0}, ChangeQuotas{++token, std::move(changes)}));
+  }
+  void await() {
+    for (int i = 0; i < 6000 && cluster.call(ShardId{0}, ReadQuotaChange{})->awaited != 0; ++i)
+      cluster.run_for(20ms);
+    EXPECT_EQ(cluster.call(ShardId{0}, ReadQuotaChange{})->awaited, 0);
+  }
+  void change(std::vector<QuotaChange> changes) {
+    EXPECT_EQ(begin(std::move(changes)), Errc::ok);
+    await();
+    cluster.run_for(100ms);  // for the reports of usage
+  }
+  // Returns how many of them succeed. They go to all shards, unless `only` names a directory.
+  int create_as(u32 uid, int tries, std::optional<std::size_t> only = {}) {
+    int made = 0;
+    for (int i = 0; i < tries; ++i) {
+      const InodeId parent = directories[only.value_or(static_cast<std::size_t>(++count) % 8)];
+      const Create op{parent, fmt::format("f{}", ++names), FileType::regular, 0644, 0, "", {uid, uid, {}}};
+      made += cluster.call(parent.shard(), op).has_value();
+    }
+    return made;
+  }
+  QuotaStateReply state(const QuotaSubject& subject) {
+    return *cluster.call(home_of(subject, 4), QuotaState{subject});
+  }
+  u64 token = 0, names = 0;
+};
+
+TEST(DefaultQuotas, bind_old_and_new_users_but_not_root_or_exceptions) {
+  Owners world(21);
+  ASSERT_EQ(world.create_as(7, 6), 6);
+  ASSERT_EQ(world.set(hard(0, 3), user(11)), Errc::ok);
+  world.change({{kEveryUser, hard(0, 10)}, {user(9), hard(0, 14)}, {user(10), QuotaLimits{}}});
+  for (const auto& [uid, made] : std::map<u32, int>{{0, 20}, {7, 4}, {8, 10}, {9, 14}, {10, 20}, {11, 3}})
+    EXPECT_EQ(world.create_as(uid, 20), made) << uid;
+  EXPECT_EQ(world.state(user(8)).limits, hard(0, 10));  // as older clients ask
+
+  ASSERT_EQ(world.set({}, user(11)), Errc::ok);
+  EXPECT_EQ(world.create_as(11, 20), 7);
+  ASSERT_EQ(world.set({}, user(10)), Errc::ok);
+  EXPECT_EQ(world.create_as(10, 8), 0);
+
+  world.change({{kEveryUser, std::nullopt}});
+  EXPECT_EQ(world.create_as(8, 20), 20);
+  EXPECT_EQ(world.create_as(9, 20), 0);
+  world.cluster.run_for(5s);
+  world.expect_balanced();
+}
+
+TEST(DefaultQuotas, a_lower_default_takes_back_grants_and_none_leaves_nothing) {
+  Owners world(22);
+  world.change({{kEveryUser, hard(0, 100'000)}});
+  ASSERT_EQ(world.create_as(7, 8), 8);
+  world.change({{kEveryUser, hard(0, 12)}});
+  EXPECT_EQ(world.create_as(7, 20), 4);
+  world.change({{kEveryUser, std::nullopt}});
+  for (u16 shard = 0; shard < 4; ++shard) {
+    EXPECT_FALSE(world.cluster.state(ShardId{shard}).get(limited_key()));
+    EXPECT_TRUE(world.cluster.call(ShardId{shard}, ListLimits{})->rows.empty());
+  }
+}
+
+TEST(DefaultQuotas, an_import_binds_without_a_row_in_every_shard) {
+  Owners world(23);
+  std::vector<QuotaChange> changes;
+  for (u32 uid = 1000; uid < 3000; ++uid) changes.push_back({user(uid), hard(0, 1 + uid % 5)});
+  world.change(changes);
+  EXPECT_LT(world.cluster.call(ShardId{1}, ListQuota{})->rows.size(), 10);
+  EXPECT_EQ(world.create_as(2003, 20), 4);
+  EXPECT_EQ(world.create_as(3000, 20), 20);
+}
+
+TEST(DefaultQuotas, a_change_is_refused_whole) {
+  Limits old(24);
+  ASSERT_TRUE(old.cluster.call(ShardId{0}, SetLevel{kQuotaChangesLevel - 1}).has_value());
+  EXPECT_EQ(code_of(old.cluster.call(ShardId{0}, ChangeQuotas{1, {{kEveryUser, hard(0, 1)}}})),
+            Errc::unsupported);
+  Owners world(24);
+  EXPECT_EQ(world.begin({{user(7), hard(0, 1)}, {user(8), hard(-1, 0)}}), Errc::invalid_argument);
+  world.await();
+  EXPECT_EQ(world.create_as(7, 3), 3);
+}
+
+TEST(DefaultQuotas, a_sweep_in_steps_survives_crashes_while_users_work) {
+  for (u64 seed = 1; seed <= 3; ++seed) {
+    Owners world(seed, 3);
+    for (u32 uid = 1; uid <= 600; ++uid) ASSERT_EQ(world.create_as(uid, 1, 0), 1);
+    world.cluster.disturb(300ms);
+    const ChangeQuotas op{99, {{kEveryUser, hard(0, 5)}}};
+    ASSERT_EQ(code_of(world.cluster.call(ShardId{0}, op)), Errc::ok);
+    EXPECT_EQ(code_of(world.cluster.call(ShardId{0}, op)), Errc::ok);  // a retry
+    for (u32 uid = 20; uid <= 600; uid += 20) {
+      EXPECT_EQ(world.create_as(uid, 2, 0), 2);
+      world.cluster.run_for(50ms);
+    }
+    world.cluster.calm();
+    world.await();
+    world.cluster.run_for(12s);
+    world.expect_balanced();
+    for (const u32 uid : {1, 256, 257, 300, 599, 600})
+      EXPECT_EQ(world.create_as(uid, 8), uid % 20 == 0 ? 2 : 4) << uid;
+  }
+}
+
+TEST(DefaultQuotas, each_user_has_a_grace_period_of_its_own) {
+  Owners world(25);
+  world.change({{kEveryUser, QuotaLimits{{}, {0, 5}, 60}}});
+  EXPECT_EQ(world.create_as(7, 8), 8);
+  world.cluster.run_for(80s);
+  EXPECT_EQ(world.create_as(7, 8), 0);
+  EXPECT_EQ(world.create_as(8, 8), 8);
+  const auto is_listed = [&] {
+    const auto listed = world.cluster.call(home_of(user(7), 4), ListSoftQuotas{});
+    return std::ranges::count(listed->rows, user(7), &ListSoftQuotas::Row::subject) != 0;
+  };
+  EXPECT_TRUE(is_listed());
+  world.change({{kEveryUser, hard(0, 100)}});
+  world.cluster.run_for(6s);
+  EXPECT_FALSE(is_listed());
 }
 
 // --- directories ---

@@ -12,11 +12,14 @@ const route = "PATCH /volumes/{volume}/quota";
 const limits = ["limit_bytes", "limit_inodes"];
 
 export const hasLimit = (quota: Quota) =>
-  quota.limit_bytes || quota.limit_inodes || quota.soft_bytes || quota.soft_inodes;
+  quota.limits_from === "own" && (quota.limit_bytes || quota.limit_inodes || quota.soft_bytes || quota.soft_inodes);
+
+const defaults: Record<string, string> = { "default-user": "each user", "default-group": "each group" };
 
 export function subjectOfQuota({ kind, id, path, user_name, group_name }: Quota): string {
   if (kind === "volume") return "whole volume";
-  if (kind === "directory") return path || `directory ${BigInt(id).toString(16)}`;
+  if (kind in defaults) return `${defaults[kind]} by default`;
+  if (kind === "directory") return path || `directory with inode ${id}`;
   const name = user_name ?? group_name;
   return name ? `${name} (${id})` : `${kind === "user" ? "uid" : "gid"} ${id}`;
 }
@@ -66,7 +69,7 @@ export function EditVolumeQuota({ volume }: { volume: Volume }) {
 }
 
 function NewQuota({ volume, kind }: { volume?: string; kind: string }) {
-  const asked = kind === "directory" ? "path" : kind === "volume" ? "" : "id";
+  const asked = kind === "directory" ? "path" : kind === "user" || kind === "group" ? "id" : "";
   const { [asked]: _, ...given }: Arguments = { kind, id: undefined, path: undefined };
   return (
     <Operation
@@ -80,7 +83,7 @@ function NewQuota({ volume, kind }: { volume?: string; kind: string }) {
       primary
       label="New quota"
       verb="Save"
-      title={`New ${kind} quota`}
+      title={`New ${kind.replace("-", " ")} quota`}
     >
       <p>Writes beyond a limit fail.</p>
     </Operation>
@@ -91,17 +94,36 @@ const layout: Layout<Quota> = {
   rowKey: (quota) => `${quota.volume_name} ${quota.kind} ${quota.id}`,
   sort: { Volume: "volume_name", Space: "bytes", "Soft limit": "soft_bytes", Inodes: "inodes" },
   columns: {
-    "Applies to": (quota) => <span className="text">{subjectOfQuota(quota)}</span>,
-    Space: (quota) => <Usage used={quota.bytes} total={quota.limit_bytes} />,
+    "Applies to": (quota) => (
+      <span className="text">
+        {subjectOfQuota(quota)}
+        {quota.limits_from === "default" && <span className="muted"> · default limits</span>}
+      </span>
+    ),
+    Space: (quota) => {
+      if (quota.kind in defaults) return quota.limit_bytes ? size(quota.limit_bytes) : "–";
+      return <Usage used={quota.bytes} total={quota.limit_bytes} />;
+    },
     "Soft limit": (quota) => (quota.soft_bytes ? size(quota.soft_bytes) : "–"),
-    Inodes: (quota) => count(quota.inodes) + (quota.limit_inodes ? ` of ${count(quota.limit_inodes)}` : ""),
+    Inodes: (quota) => {
+      if (quota.kind in defaults) return quota.limit_inodes ? count(quota.limit_inodes) : "–";
+      return count(quota.inodes) + (quota.limit_inodes ? ` of ${count(quota.limit_inodes)}` : "");
+    },
     "": (quota) => <EditQuota quota={quota} />,
   },
 };
 
 export function Quotas() {
   const [kind, setKind] = useState("volume");
-  const kinds = { volume: "Volumes", user: "Users", group: "Groups", directory: "Directories" };
+  const kinds = {
+    volume: "Volumes",
+    user: "Users",
+    group: "Groups",
+    directory: "Directories",
+    "default-user": "User defaults",
+    "default-group": "Group defaults",
+  };
+  const withPaths = useMay("GET /volumes/{volume}/directories");
   return (
     <>
       <Segments label="Kind" options={kinds} value={kind} onChange={setKind} />
@@ -111,10 +133,10 @@ export function Quotas() {
         title="Usage and limits"
         path={`/quotas?kind=${kind}`}
         tools={<NewQuota kind={kind} />}
-        empty={kind === "directory" ? "No directory has a quota." : undefined}
+        empty={kind === "directory" ? "No directory has a quota." : kind in defaults ? "No volume has one." : undefined}
         columns={{ Volume: (quota) => <VolumeLink name={quota.volume_name} tab="quotas" />, ...layout.columns }}
       />
-      {kind === "directory" && <p className="muted">The Quotas tab of a volume shows the paths of its directories.</p>}
+      {kind === "directory" && !withPaths && <p className="muted">Only operators and administrators see paths.</p>}
     </>
   );
 }
