@@ -81,9 +81,10 @@ Result<u64> parse_limit_cell(std::size_t column, std::string_view cell) {
       return bad_csv("is not a grace period; write up to 3650 days, or a time such as 36h");
     return static_cast<u64>(std::chrono::round<std::chrono::seconds>(*time).count());
   }
-  const bool is_whole =
-      !number.contains('.') || number.ends_with('.') || number[number.find_last_not_of('0')] == '.';
-  const Result<u64> value = is_bytes_column(column) ? parse_size(number + unit) : parse_count(number + unit);
+  const std::size_t point = number.find('.');
+  const bool is_whole = point == number.npos || number.find_first_not_of('0', point + 1) == number.npos;
+  const std::string text = number.substr(0, is_whole ? point : number.npos) + unit;
+  const Result<u64> value = is_bytes_column(column) ? parse_size(text) : parse_count(text);
   if (value && (is_whole || (!unit.empty() && *value != 0))) return *value;
   return bad_csv(is_bytes_column(column) ? "is not a size; write whole bytes, or a size such as 1.5TiB"
                                          : "is not a count; write one such as 1000, 500k or 2M");

@@ -319,13 +319,13 @@ constexpr std::size_t kMaxSpaceVolumes = 100;
 constexpr std::size_t kMaxSpaceOwners = 30;  // of each kind in each volume
 
 Json largest_first(Json items, std::size_t max = SIZE_MAX) {
-  auto& array = items.get_ref<Json::array_t&>();
-  // Ties need an order too, or pages could overlap.
-  std::ranges::sort(array, [](const Json& a, const Json& b) {
-    return a["bytes"] != b["bytes"] ? a["bytes"] > b["bytes"] : a < b;
-  });
-  array.resize(std::min(array.size(), max));
-  return items;
+  std::vector<std::pair<i64, std::size_t>> order;  // ties need an order too, or pages could overlap
+  for (const Json& item : items) order.emplace_back(-item["bytes"].get<i64>(), order.size());
+  std::ranges::sort(order);
+  order.resize(std::min(order.size(), max));
+  Json sorted = Json::array();
+  for (const auto& [bytes, at] : order) sorted.push_back(std::move(items[at]));
+  return sorted;
 }
 
 Json quota_items(const QuotaBook& book, const VolumeNames& names) {
@@ -342,8 +342,9 @@ Reply list_quotas(Context* context, Call call) {
   if (const std::string kind = text_of(call, "kind"); !kind.empty())
     std::erase_if(book.table, [&kind](const auto& entry) { return kind_name_of(entry.first) != kind; });
   Json items = largest_first(quota_items(book, names));
-  co_await add_owner_names(context->env, items);
+  if (call.query.contains("q")) co_await add_owner_names(context->env, items);  // the filter matches names
   Json page = co_await web::page_of(call, std::move(items));
+  co_await add_owner_names(context->env, page["items"]);
   if (call.user.role >= Role::operator_) (void)co_await add_quota_paths(context, &page["items"]).result();
   co_return page;
 }

@@ -40,14 +40,20 @@ struct QuotaImport {
   std::string complaints;
 };
 
-// As for --user, a name counts before a number. A spreadsheet may have changed a name, but not the ID.
+// As for --user, a name counts before a number. The ID serves machines that do not know the owner.
 Result<u32> imported_owner(const QuotaCsv::Row& row, OwnerTable& owners) {
-  if (row.id && (row.name.empty() || owners.name_of(*row.id) == row.name)) return *row.id;
+  if (row.id &&
+      (row.name.empty() || row.name == std::to_string(*row.id) || owners.name_of(*row.id) == row.name))
+    return *row.id;
   const std::optional<u32> named = owners.id_of(row.name);
   if (named && row.id && named != row.id)
     return fail(Errc::invalid_argument,
                 fmt::format("'{}' has the ID {} here, not {}: correct or empty one of the two", row.name,
                             *named, *row.id));
+  if (!named && row.id && !owners.name_of(*row.id).empty())
+    return fail(Errc::invalid_argument,
+                fmt::format("the ID {} is '{}' here, not '{}': correct or empty one of the two", *row.id,
+                            owners.name_of(*row.id), row.name));
   if (named || row.id) return named ? *named : *row.id;
   u32 number = 0;
   const char* const last = row.name.data() + row.name.size();
