@@ -55,7 +55,7 @@ runtime::Task<Result<Json>> read_soft_excess(cluster::Router& router, meta::Quot
   co_return row;
 }
 
-std::string soft_alert_object(const Json& row) {
+std::string soft_quota_object(const Json& row) {
   const std::string kind = row["kind"], name = row.value(kind == "directory" ? "path" : kind + "_name", "");
   Json object = {{"owner", nullptr}};
   object["quota"] = {{"kind", kind}, {"id", row["id"].dump()}, {"name", name.empty() ? Json() : Json(name)}};
@@ -64,7 +64,7 @@ std::string soft_alert_object(const Json& row) {
   return json_text(object, -1);
 }
 
-std::string soft_alert_subject(const std::string& object, const std::string& volume) {
+std::string soft_quota_label(const std::string& object, const std::string& volume) {
   Json parsed = web::parse_shallow(object);
   if (!parsed.is_object() || !parsed["quota"].is_object()) return "a quota";
   Json& quota = parsed["quota"];
@@ -81,7 +81,19 @@ std::string soft_excess_text(const Json& row) {
   if (const i64 ends = row["inodes_grace_ends"]; ends != 0)
     text += fmt::format(" It has {} of {} files and directories, and cannot get more after {}.",
                         row["inodes"].get<i64>(), row["soft_inodes"].get<i64>(), utc_text(ends));
-  return " is over its soft limit." + text + " Delete files and empty the trash, or ask for a higher limit";
+  return text;
+}
+
+std::string soft_quota_alert(const std::string& label, const Json& row) {
+  return fmt::format(
+      "{} is over its soft limit.{} Delete files and empty the trash, or ask for a higher limit", label,
+      soft_excess_text(row));
+}
+
+std::string soft_limits_alert(const std::string& volume, std::size_t count) {
+  return fmt::format(
+      "in volume '{0}', {1} {2} over a soft limit: see `claudefs quota report --volume {0} --over`", volume,
+      count, count == 1 ? "quota is" : "quotas are");
 }
 
 runtime::Task<Result<std::vector<events::Event>>> soft_quota_events(Context* context,
@@ -98,9 +110,9 @@ runtime::Task<Result<std::vector<events::Event>>> soft_quota_events(Context* con
     const bool is_over = each.over_since != meta::Hlc{};
     events::Topic topic{kSoftQuotaAlert, events::Severity::warning};
     topic.volume = names[each.subject.volume];
-    topic.object = is_over ? soft_alert_object(*row) : each.alert.subject;
-    topic.text = soft_alert_subject(topic.object, topic.volume) +
-                 (is_over ? soft_excess_text(*row++) : " is no longer over a soft limit");
+    topic.object = is_over ? soft_quota_object(*row) : each.alert.subject;
+    const std::string label = soft_quota_label(topic.object, topic.volume);
+    topic.text = is_over ? soft_quota_alert(label, *row++) : label + " is no longer over a soft limit";
     out.push_back({.type = is_over ? events::EventType::raised : events::EventType::cleared,
                    .topic = std::move(topic),
                    .since = meta::time_of(is_over ? each.over_since : each.alert.since).seconds});
@@ -142,11 +154,8 @@ runtime::Task<Result<std::vector<events::Topic>>> summarize_soft_quotas(runtime:
   if (counts.empty()) co_return topics;
   for (const auto& [volume, name] : co_await admin::read_volume_names(router))
     if (counts.contains(volume))
-      topics.push_back(events::topic_of(
-          "over_soft_limits", events::Severity::info,
-          fmt::format(
-              "in volume '{0}', {1} {2} over a soft limit: see `claudefs quota report --volume {0} --over`",
-              name, counts[volume], counts[volume] == 1 ? "quota is" : "quotas are")));
+      topics.push_back(events::topic_of("over_soft_limits", events::Severity::info,
+                                        soft_limits_alert(name, counts[volume])));
   co_return topics;
 }
 

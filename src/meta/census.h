@@ -40,5 +40,7 @@ Census take_census(const ReadContext& shard);
 // is none. `shards` are all shards, in order. Call it while nothing is being counted or on its way. It
 // ignores files that have, or had when they were counted, several names: these may be anywhere.
 std::optional<std::string> misplaced_charge(const std::vector<const ReadContext*>& shards);
+// Finds a shard that would let a subject grow without asking its home, although limits apply to it.
+std::optional<std::string> unenforced_limit(const std::vector<const ReadContext*>& shards);
 
 }  // namespace claudefs::meta

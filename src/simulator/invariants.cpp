@@ -15,7 +15,6 @@
 #include "sim/run.h"
 #include "simulator/detail/device_shards.h"
 #include "simulator/detail/stored_rows.h"
-#include "simulator/quota_limits.h"
 
 namespace claudefs::simulator {
 
@@ -178,7 +177,7 @@ std::optional<std::string> wrongly_charged(Cluster& cluster) {
     shards.push_back(leader_of(cluster, ShardId{number}));
     if (shards.back() == nullptr) return fmt::format("shard {} has no leader", number);
   }
-  if (auto why = unenforced_limit(shards)) return why;
+  if (auto why = meta::unenforced_limit(shards)) return why;
   return meta::misplaced_charge(shards);
 }
 

@@ -2,8 +2,6 @@
 
 #include "base/probe.h"
 #include "meta/audit.h"
-#include "meta/detail/owner_quotas.h"
-#include "meta/detail/quota.h"
 #include "meta/quota_changes.h"
 #include "meta/volumes.h"
 
@@ -78,27 +76,6 @@ meta::ChangeQuotas draw_import(sim::RandomStream& random, VolumeId volume) {
 }
 
 }  // namespace
-
-std::optional<std::string> unenforced_limit(const std::vector<const meta::ReadContext*>& shards) {
-  const auto change =
-      shards.front()->load<meta::QuotaChangeRecord>(meta::owner_table_key(meta::OwnerTable::change));
-  if (change && change->awaited != 0) return "a change of quotas is never finished";
-  const std::string rows = meta::key_of_table(meta::Table::quota_use);
-  std::optional<std::string> found;
-  for (const meta::ReadContext* shard : shards)
-    shard->scan(rows, rows, [&](std::string_view key, std::string_view) {
-      const meta::QuotaSubject subject = meta::subject_of_quota_key(key);
-      const meta::ReadContext& home = *shards[meta::home_of(subject, shard->shard_count()).value];
-      const meta::QuotaLimits limits =
-          meta::limits_in_force(home, subject, meta::load_limit(home, subject).limits);
-      const meta::QuotaRecord record = meta::load_quota(*shard, subject);
-      if ((limits.limits_bytes() && !record.bytes_limited) ||
-          (limits.limits_inodes() && !record.inodes_limited))
-        found = fmt::format("shard {} does not enforce the limits of {}", shard->shard(), to_string(subject));
-      return !found;
-    });
-  return found;
-}
 
 void change_limits(Cluster& cluster, const Plan& plan, u32 round) {
   sim::RandomStream random(plan.seed, "limits", round);

@@ -10,7 +10,4 @@ namespace claudefs::simulator {
 // the server dies meanwhile, the change may have happened or not.
 void change_limits(Cluster& cluster, const Plan& plan, u32 round);
 
-// Finds a shard that would let a subject grow without asking its home, although limits apply to it.
-std::optional<std::string> unenforced_limit(const std::vector<const meta::ReadContext*>& shards);
-
 }  // namespace claudefs::simulator

@@ -295,9 +295,9 @@ runtime::Task<Result<StatusReport>> ask_status(runtime::Env& env, net::Client& r
     report.racks[i].lost_bytes = report.storage.lost_with_racks[i];
   judge(report);
   if (report.shards_without_leader != 0) co_return report;
-  for (const events::Topic& topic :
+  for (const events::Topic& alert :
        (co_await summarize_soft_quotas(env, router).result()).value_or(std::vector<events::Topic>()))
-    report.alerts.push_back(report.topics.emplace_back(topic).text);
+    report.alerts.push_back(report.topics.emplace_back(alert).text);
   co_return report;
 }
 

@@ -5,6 +5,7 @@
 #include "meta/detail/allowance.h"
 #include "meta/detail/charging.h"
 #include "meta/detail/keys.h"
+#include "meta/detail/owner_quotas.h"
 #include "meta/detail/quota.h"
 #include "meta/detail/records.h"
 #include "meta/detail/removed_quotas.h"
@@ -139,6 +140,25 @@ Census take_census(const ReadContext& shard) {
   });
   if (shard.shard() == ShardId{0}) census.records = list_volumes(shard);
   return census;
+}
+
+std::optional<std::string> unenforced_limit(const std::vector<const ReadContext*>& shards) {
+  const auto change = shards.front()->load<QuotaChangeRecord>(owner_table_key(OwnerTable::change));
+  if (change && change->awaited != 0) return "a change of quotas is never finished";
+  const std::string rows = key_of_table(Table::quota_use);
+  std::optional<std::string> found;
+  for (const ReadContext* shard : shards)
+    shard->scan(rows, rows, [&](std::string_view key, std::string_view) {
+      const QuotaSubject subject = subject_of_quota_key(key);
+      const ReadContext& home = *shards[home_of(subject, shard->shard_count()).value];
+      const QuotaLimits limits = limits_in_force(home, subject, load_limit(home, subject).limits);
+      const QuotaRecord record = load_quota(*shard, subject);
+      if ((limits.limits_bytes() && !record.bytes_limited) ||
+          (limits.limits_inodes() && !record.inodes_limited))
+        found = fmt::format("shard {} does not enforce the limits of {}", shard->shard(), to_string(subject));
+      return !found;
+    });
+  return found;
 }
 
 std::optional<std::string> misplaced_charge(const std::vector<const ReadContext*>& shards) {
