@@ -49,9 +49,10 @@ def defaults(pg):
     code = as_user(60005, lambda: (top / "large").write_bytes(bytes(2 << 20)))
     check(code == errno.EDQUOT, f"a write beyond the default gives {code}")
     rows = {row["id"]: (row["limits_from"], row["limit_bytes"]) for row in report(pg, "home") if row["kind"] == "user"}
-    check([rows[uid] for uid in (0, 60002, 60003, 60004)] == [("none", 0), ("default", 1 << 20), ("own", 1 << 20), ("own", 0)],
-          f"the report has {rows}")
-    check("default applies" in quota(pg, "clear", "--volume", "home", "--user", 60004).out, "`clear` does not say what applies")
+    wanted = {0: ("none", 0), 60002: ("default", 1 << 20), 60003: ("own", 1 << 20), 60004: ("own", 0)}
+    check(wanted.items() <= rows.items(), f"the report has {rows}")
+    check("default applies" in quota(pg, "clear", "--volume", "home", "--user", 60004).out,
+          "`clear` does not say what applies")
     quota(pg, "set", "--default-group", "--inodes", 2, where=top)
     check((files_made(top, 60004), files_made(top, 60006)) == (0, 2), "a default does not bind")
     quota(pg, "clear", "--default-user", where=top)
@@ -65,13 +66,14 @@ def older_mounts(pg):
     for uid, variable in ((60001, "CLAUDEFS_LATEST"), (60002, "CLAUDEFS_0_4_0")):
         top = Path(pg.work, variable)
         top.mkdir()
-        must([release(variable), "mount", f"{pg.address(1)}/older", top, "--cluster", pg.cluster_file], env=clean_environment(pg.work))
+        must([release(variable), "mount", f"{pg.address(1)}/older", top, "--cluster", pg.cluster_file],
+             env=clean_environment(pg.work))
         top.chmod(0o777)
         code = as_user(uid, lambda path=top / variable: path.write_bytes(bytes(2 << 20)))
         check((code, files_made(top, uid)) == (errno.EDQUOT, 4), f"the default does not bind a mount of {variable}")
         rows = json.loads(must([release(variable), "quota", "report", "--json", "--cluster", pg.cluster_file]).out)
-        check([row["limit_inodes"] for row in rows if (row["volume_name"], row["kind"], row["id"]) == ("older", "user", uid)] == [5],
-              f"the report of {variable} lacks the default")
+        (own,) = (row for row in rows if (row["volume_name"], row["kind"], row["id"]) == ("older", "user", uid))
+        check(own["limit_inodes"] == 5, f"the report of {variable} lacks the default")
 
 
 def imports(pg):
@@ -82,7 +84,8 @@ def imports(pg):
     good = ('Kind;Name;Limit bytes;Limit inodes\r\ndefault-user;;1,5 GiB;3\r\nuser;daemon;;6\r\nuser;60001;0;0\r\n'
             'directory;"/projects/=sum(1;2), ""Zürich""";10 MiB;\r\n')
     before = report(pg, "lab")
-    for bad in ("user;no such user;1;1", "user;1;1;1", "user;60002;1.07E+11;", "directory;/missing;1;1", "user;60002;1"):
+    for bad in ("user;no such user;1;1", "user;1;1;1", "user;60002;1.07E+11;", "directory;/missing;1;1",
+                "user;60002;1"):
         file.write_text(good + bad, "utf-8")
         said = quota(pg, "import", file, where=top, code=1).err
         check("line 6" in said, f"the row {bad} gives {said}")
@@ -112,13 +115,16 @@ def volumes(pg):
     said = quota(pg, "set", "--user", 60001, "--bytes", "1GiB", where=top)
     check("volume 'default'" in said.err and "--volume other" in said.err, f"it does not name the volume: {said.err}")
     said = quota(pg, "set", "--user", 60001, "--bytes", "0.4", "--json")
-    check(said.err.count("removes the limit") == 1 and json.loads(said.out)[0]["limit_bytes"] == 0, f"0.4: {said.out}{said.err}")
-    check("user 60001 in volume 'default'" in quota(pg, "clear", "--user", 60001).out, "`clear` does not name the volume")
+    check(said.err.count("removes the limit") == 1 and json.loads(said.out)[0]["limit_bytes"] == 0,
+          f"0.4: {said.out}{said.err}")
+    check("user 60001 in volume 'default'" in quota(pg, "clear", "--user", 60001).out,
+          "`clear` does not name the volume")
 
 
 def many_users(pg):
     top, file, count = open_volume(pg, "many"), Path(pg.work, "many.csv"), 50_000
-    file.write_text("kind,id,soft_bytes,limit_inodes\n" + "".join(f"user,{100_000 + n},1GiB,{1 + n % 7}\n" for n in range(count)))
+    rows = "".join(f"user,{100_000 + n},1GiB,{1 + n % 7}\n" for n in range(count))
+    file.write_text("kind,id,soft_bytes,limit_inodes\n" + rows)
     imported = quota(pg, "import", file, where=top)
     check(files_made(top, 100_000 + count - 1) == 1 + (count - 1) % 7, "the last row does not bind")
     listed = quota(pg, "report", "--volume", "many", "--csv")
@@ -143,16 +149,19 @@ def alerts(pg):
         return (mails / name).exists() and text in (mails / name).read_text()
 
     wanted = [(user.pw_name, f"user {user.pw_name} in volume 'soft' is over") for user in users]
-    wanted += [(director.pw_name, "directory /genome in volume 'soft' is over"), ("others", f"user {refused.pw_name} in")]
+    wanted += [(director.pw_name, "directory /genome in volume 'soft' is over"),
+                ("others", f"user {refused.pw_name} in")]
     wait_for(lambda: all(has_mail(*each) for each in wanted), 240, "a mail to each owner", 1)
     status = pg.status()
-    check(status["cluster"]["state"] == "healthy" and f"{len(wanted)} quotas are over" in str(status["alerts"]), str(status["alerts"]))
+    check(status["cluster"]["state"] == "healthy" and f"{len(wanted)} quotas are over" in str(status["alerts"]),
+          str(status["alerts"]))
     check(len(report(pg, "soft", "--over")) == len(wanted), "--over lists others")
     (top / "genome/data").unlink()
     wait_for(lambda: has_mail(director.pw_name, "no longer over"), 240, "the end of the alert", 1)
     events = json.loads(admin(pg, "events", "--kind", "soft_quota", "--json").out)
     of_directory = [(each["type"], each["owner"]["uid"]) for each in events if each["quota"]["name"] == "/genome"]
-    check(sorted(of_directory) == [("cleared", director.pw_uid), ("raised", director.pw_uid)], f"the events are {events}")
+    check(sorted(of_directory) == [("cleared", director.pw_uid), ("raised", director.pw_uid)],
+          f"the events are {events}")
     check(len(events) == len(wanted) + 1, f"{len(events)} events for {len(wanted)} quotas")
 
 
