@@ -177,6 +177,7 @@ std::optional<std::string> wrongly_charged(Cluster& cluster) {
     shards.push_back(leader_of(cluster, ShardId{number}));
     if (shards.back() == nullptr) return fmt::format("shard {} has no leader", number);
   }
+  if (auto why = meta::unenforced_limit(shards)) return why;
   return meta::misplaced_charge(shards);
 }
 
