@@ -1,9 +1,10 @@
 // Goal: another client's change of a directory waits until the kernel trusts none of its names, and no
 // longer. Method: a kernel that notes which names it has, under one of two clients of a simulated cluster.
-#include "client/detail/leases/given_names.h"
+#include "access/fuse/kernel/given_names.h"
 
 #include <set>
 
+#include "client/tests/fake_kernel.h"
 #include "client/tests/leases_fixture.h"
 
 namespace claudefs::client::testing {
@@ -11,15 +12,10 @@ namespace {
 
 using namespace std::chrono_literals;
 
-struct GivenNamesTest : LeasesTest, KernelCaches {
-  void SetUp() override { a.fs->set_kernel(this); }
-  void TearDown() override {
-    cluster.world.run_for(notice_takes + 1s);
-    a.fs->set_kernel(nullptr);
-  }
-  void forget_attributes(InodeId) override {}
-  Task<void> forget_content(InodeId) override { co_return; }
-  Task<void> forget_name(InodeId, std::string name) override {
+struct GivenNamesTest : LeasesTest, FakeKernel {
+  GivenNamesTest() : FakeKernel(a) {}
+  void TearDown() override { cluster.world.run_for(notice_takes + 1s); }
+  Task<void> invalidate_name(InodeId, std::string name) override {
     last_notice = a.node.now();
     co_await a.node.executor().sleep(notice_takes);
     trusted.erase(name);
@@ -29,7 +25,7 @@ struct GivenNamesTest : LeasesTest, KernelCaches {
     size_of(a, meta::kRootInode);
     cluster.world.run_for(1s);  // a trusts its lease after its next keep-alive
     for (std::size_t i = 0; i < names; ++i)
-      if (a.fs->give_name(meta::kRootInode, std::to_string(i), {}) == 1s) trusted.insert(std::to_string(i));
+      if (give_name(meta::kRootInode, std::to_string(i), {}) == 1s) trusted.insert(std::to_string(i));
     EXPECT_EQ(trusted.size(), names);
     const runtime::Instant began = a.node.now();
     create(b, "other");
@@ -53,14 +49,14 @@ TEST_F(GivenNamesTest, one_that_has_gone_since_its_lookup_is_not_trusted) {
   ASSERT_TRUE(cluster.run(b, b.fs->unlink(meta::kRootInode, "file", {})).has_value());
   cluster.world.run_for(6s);
   size_of(a, meta::kRootInode);  // another program gets the lease again
-  EXPECT_EQ(a.fs->give_name(meta::kRootInode, "file", file), 0s);
-  EXPECT_EQ(a.fs->give_name(meta::kRootInode, "file", {}), 1s);
+  EXPECT_EQ(give_name(meta::kRootInode, "file", file), 0s);
+  EXPECT_EQ(give_name(meta::kRootInode, "file", {}), 1s);
 }
 
 TEST_F(GivenNamesTest, one_that_has_just_expired_is_invalidated_too) {
   ASSERT_FALSE(cluster.run(a, a.fs->lookup(meta::kRootInode, "new")));
   cluster.world.run_for(1s);
-  ASSERT_EQ(a.fs->give_name(meta::kRootInode, "new", {}), 1s);
+  ASSERT_EQ(give_name(meta::kRootInode, "new", {}), 1s);
   trusted.insert("new");
   cluster.world.run_for(1001ms);  // Linux trusts it until its next clock tick
   create(b, "new");
@@ -76,14 +72,14 @@ TEST_F(GivenNamesTest, after_a_recall_the_timeout_of_a_subdirectory_grows_with_t
     cluster.world.run_for(pause);
     size_of(a, meta::kRootInode);
     EXPECT_TRUE(cluster.run(a, a.fs->lookup(meta::kRootInode, "sub")));
-    return a.fs->give_name(meta::kRootInode, "sub", sub);
+    return give_name(meta::kRootInode, "sub", sub);
   };
   EXPECT_EQ(timeout_after(10ms), 0s);
   const runtime::Duration timeout = timeout_after(2s);
   EXPECT_GT(timeout, 300ms);
   EXPECT_LT(timeout, 500ms);
   ASSERT_FALSE(cluster.run(a, a.fs->lookup(meta::kRootInode, "absent")));
-  EXPECT_EQ(a.fs->give_name(meta::kRootInode, "absent", {}), 0s);
+  EXPECT_EQ(give_name(meta::kRootInode, "absent", {}), 0s);
   EXPECT_EQ(timeout_after(4s), 1s);
 }
 
@@ -96,7 +92,7 @@ TEST_F(GivenNamesTest, a_short_timeout_is_not_invalidated_just_after_its_reply) 
   cluster.world.run_for(2s);
   size_of(a, meta::kRootInode);
   ASSERT_TRUE(cluster.run(a, a.fs->lookup(meta::kRootInode, "sub")));
-  ASSERT_GT(a.fs->give_name(meta::kRootInode, "sub", sub), 100ms);
+  ASSERT_GT(give_name(meta::kRootInode, "sub", sub), 100ms);
   trusted.insert("sub");
   const runtime::Instant given = a.node.now();
   create(b, "next");
@@ -106,7 +102,7 @@ TEST_F(GivenNamesTest, a_short_timeout_is_not_invalidated_just_after_its_reply) 
 }
 
 TEST_F(GivenNamesTest, too_many_to_note_are_waited_for) {
-  EXPECT_GE(change_after(GivenNames::kMost + 1000), 1s);
+  EXPECT_GE(change_after(access::fuse::GivenNames::kMost + 1000), 1s);
 }
 
 TEST_F(GivenNamesTest, a_locked_directory_is_waited_for_only_as_long_as_they_are_trusted) {

@@ -1,5 +1,6 @@
 // Goal: a client that is alone in a split directory does not wait for the servers, and nobody can tell.
 // Method: four shards that split at 200 entries. Client a has names=fast, and client b has not.
+#include "client/tests/fake_kernel.h"
 #include "client/tests/held_fixture.h"
 #include "meta/names.h"
 
@@ -146,45 +147,37 @@ TEST_F(HeldRangesTest, are_not_listed_again_after_a_rename_by_the_servers) {
 }
 
 // As Linux does when a lookup has the directory's lock: it drops no name until the lookup is answered.
-struct KernelInLookup final : KernelCaches {
-  explicit KernelInLookup(FileSystem& its) : files(its) {}
-  void forget_attributes(InodeId) override {}
-  Task<void> forget_content(InodeId) override { co_return; }
-  Task<void> forget_name(InodeId parent, std::string name) override {
-    ++notices;
-    (void)co_await files.lookup(parent, std::move(name)).result();
+struct KernelInLookup final : FakeKernel {
+  using FakeKernel::FakeKernel;
+  Task<void> invalidate_name(InodeId parent, std::string name) override {
+    invalidated_names.emplace_back(parent, name);
+    (void)co_await client.fs->lookup(parent, std::move(name)).result();
   }
-  FileSystem& files;
-  int notices = 0;
 };
 
 TEST_F(HeldRangesTest, a_lookup_does_not_hold_up_their_recall) {
-  KernelInLookup kernel(*a.fs);
-  a.fs->set_kernel(&kernel);
+  KernelInLookup kernel(a);
   fill(a, "first", 40);
   ASSERT_FALSE(cluster.run(a, a.fs->lookup(directory, "wanted")));
-  ASSERT_EQ(a.fs->give_name(directory, "wanted", {}), 1s);
+  ASSERT_EQ(kernel.give_name(directory, "wanted", {}), 1s);
   const runtime::Instant began = cluster.world.now();
   EXPECT_TRUE(cluster.run(b, make(b, "wanted")));
   EXPECT_LT(cluster.world.now() - began, 100ms);
-  a.fs->set_kernel(nullptr);
 }
 
 TEST_F(HeldRangesTest, the_split_of_a_fragment_needs_no_lock_of_the_kernel) {
-  KernelInLookup kernel(*a.fs);
-  a.fs->set_kernel(&kernel);
+  KernelInLookup kernel(a);
   const u64 before = splits();
   for (int i = 0; i < 5000 && splits() == before; ++i) {
     const std::string name = std::to_string(i);
     ASSERT_FALSE(cluster.run(a, a.fs->lookup(directory, name)));
-    (void)a.fs->give_name(directory, name, {});
+    (void)kernel.give_name(directory, name, {});
     if (meta::cookie_of(name) >> 60 == 7)
       ASSERT_TRUE(cluster.run(a, make(a, name)));  // only the last range grows
     cluster.world.run_for(10ms);
   }
   EXPECT_GT(splits(), before);
-  EXPECT_EQ(kernel.notices, 0);
-  a.fs->set_kernel(nullptr);
+  EXPECT_EQ(kernel.invalidated_names.size(), 0u);
 }
 
 TEST_F(HeldRangesTest, clients_that_take_turns_leave_the_ranges_to_the_servers) {

@@ -21,9 +21,7 @@ TEST(LeaseCacheTest, idle_leases_are_given_back_though_many_open_files_lie_befor
   const Common common{node, options, stopping, scope};
   LeaseClock clock(node.executor());
   const ShardLeaders leaders(node);
-  const Fragments fragments;
-  KernelTrust kernel(common, clock, fragments);
-  LeaseCache leases(common, clock, leaders, kernel, [](InodeId inode) { return inode.value <= kOpen; });
+  LeaseCache leases(common, clock, leaders, [](InodeId inode) { return inode.value <= kOpen; });
 
   u64 granted = 0;
   std::size_t most = 0;

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "base/tests/with_mutant.h"
+#include "client/tests/fake_kernel.h"
 #include "client/tests/leases_fixture.h"
 
 namespace claudefs::client::testing {
@@ -230,18 +231,10 @@ TEST_F(LeasesTest, an_answer_from_before_a_creation_calls_no_directory_empty) {
 
 // An unnecessary notice would void the answer to the kernel's question for the attributes.
 TEST_F(LeasesTest, the_kernel_is_told_to_forget_only_what_it_was_given) {
-  struct Kernel final : KernelCaches {
-    int attributes = 0, contents = 0;
-    void forget_attributes(InodeId) override { ++attributes; }
-    runtime::Task<void> forget_content(InodeId) override {
-      ++contents;
-      co_return;
-    }
-    runtime::Task<void> forget_name(InodeId, std::string) override { co_return; }
-  } kernel;
-  b.fs->set_kernel(&kernel);
+  FakeKernel kernel(b);
   const Opened file = create(a, "f");
-  const HandleId there = open(b, file.inode.id, reading());
+  ASSERT_TRUE(write(a, file.handle, 0, "x"));
+  const Opened there = cluster.run(b, kernel.open_file(file.inode.id, reading())).value();
   const auto change = [&] {
     EXPECT_TRUE(write(a, file.handle, 0, "x").has_value());
     cluster.world.run_for(1s);
@@ -249,78 +242,71 @@ TEST_F(LeasesTest, the_kernel_is_told_to_forget_only_what_it_was_given) {
   };
   change();
   change();
-  EXPECT_EQ(kernel.attributes, 0);
-  EXPECT_EQ(kernel.contents, 0);
-  EXPECT_GT(b.fs->give_attributes(file.inode.id), 0s);
+  EXPECT_EQ(kernel.invalidated_attributes.size(), 0u);
+  EXPECT_EQ(kernel.pages_invalidated_from.size(), 0u);
+  EXPECT_GT(kernel.cache.give_attributes(there.inode), 0s);
   change();
-  EXPECT_EQ(kernel.attributes, 1);
-  EXPECT_EQ(kernel.contents, 0);
-  EXPECT_EQ(read(b, there), "x");
+  EXPECT_EQ(kernel.invalidated_attributes.size(), 1u);
+  EXPECT_EQ(kernel.pages_invalidated_from.size(), 0u);
+  EXPECT_EQ(cluster.run(b, kernel.read_pages(there)).value().size(), 1u);
   change();
   change();
-  EXPECT_EQ(kernel.attributes, 1);
-  EXPECT_EQ(kernel.contents, 1);
-  b.fs->set_kernel(nullptr);
+  EXPECT_EQ(kernel.invalidated_attributes.size(), 1u);
+  EXPECT_EQ(kernel.pages_invalidated_from.size(), 1u);
 }
 
 // Another program on the machine may have read the end of the file, and the kernel has its page.
 TEST_F(LeasesTest, after_a_write_past_its_pages_the_kernel_drops_those_from_there_on) {
-  struct Kernel final : KernelCaches {
-    std::vector<u64> ends;
-    void forget_attributes(InodeId) override {}
-    runtime::Task<void> forget_content(InodeId) override { co_return; }
-    runtime::Task<void> forget_range(InodeId, u64 from, u64) override {
-      ends.push_back(from);
-      co_return;
-    }
-    runtime::Task<void> forget_name(InodeId, std::string) override { co_return; }
-  } kernel;
-  const Opened file = create(a, "log");
-  a.fs->set_kernel(&kernel);
-  OpenFlags flags = writing();
-  flags.past_cache = true;
-  const HandleId log = open(a, file.inode.id, flags);
-  const auto append = [&](u64 kernels_size, const std::string& line) {
-    ASSERT_TRUE(
-        cluster.run(a, a.fs->write(log, kernels_size, Buffer::copy_of(as_bytes(line)), true)).has_value());
+  FakeKernel kernel(a);
+  const InodeId inode = create(a, "log").inode.id;
+  const Opened log = cluster.run(a, kernel.open_file(inode, {.write = true, .past_cache = true})).value();
+  const auto append = [&](u64 kernels_size) {
+    const access::fuse::Transfer at{inode, log.handle, kernels_size};
+    ASSERT_TRUE(cluster.run(a, kernel.cache.write_direct(at, Buffer::zeros(5000), true)));
   };
-  append(0, "one");
-  EXPECT_TRUE(kernel.ends.empty());  // nobody has read it
-  EXPECT_EQ(read(a, file.handle), "one");
-  append(3, "two");
-  append(6, "three");
-  append(2, "four");  // the kernel has not heard of all bytes
-  EXPECT_EQ(kernel.ends, (std::vector<u64>{3, 6, 2}));
-  a.fs->set_kernel(nullptr);
+  append(0);
+  EXPECT_TRUE(kernel.pages_invalidated_from.empty());    // nobody has read it
+  for (const u64 kernels_size : {5000u, 10'000u, 2u}) {  // at last, the kernel has not heard of all bytes
+    ASSERT_TRUE(cluster.run(a, kernel.read_pages(log)));
+    append(kernels_size);
+  }
+  EXPECT_EQ(kernel.pages_invalidated_from, (std::vector<u64>{4096, 8192, 0}));
 }
 
 // The answer makes the file longer for the kernel. An old last page would then show zeros.
 TEST_F(LeasesTest, an_append_waits_for_pages_that_the_kernel_is_still_dropping) {
-  struct Kernel final : KernelCaches {
-    explicit Kernel(runtime::Executor& executor) : unlocked(executor) {}
-    runtime::Condition unlocked;
-    int ends = 0;
-    void forget_attributes(InodeId) override {}
-    runtime::Task<void> forget_content(InodeId) override { co_await unlocked.wait(); }
-    runtime::Task<void> forget_range(InodeId, u64, u64) override {
-      ++ends;
-      co_return;
-    }
-    runtime::Task<void> forget_name(InodeId, std::string) override { co_return; }
-  } kernel(a.node.executor());
+  FakeKernel kernel(a);
   const Opened file = create(b, "log");
   ASSERT_TRUE(write(b, file.handle, 0, "one").has_value());
-  a.fs->set_kernel(&kernel);
-  OpenFlags flags = writing();
-  flags.past_cache = true;
-  const HandleId log = open(a, file.inode.id, flags);
-  EXPECT_EQ(read(a, open(a, file.inode.id, reading())), "one");
+  const Opened log =
+      cluster.run(a, kernel.open_file(file.inode.id, {.write = true, .past_cache = true})).value();
+  EXPECT_EQ(cluster.run(a, kernel.read_pages(log)).value().size(), 3u);
+  kernel.pages_take = 5s;
   ASSERT_TRUE(write(b, file.handle, 3, "two").has_value());
-  EXPECT_TRUE(cluster.run(a, a.fs->write(log, 0, Buffer::copy_of(as_bytes("three")), true)).has_value());
-  EXPECT_EQ(kernel.ends, 1);
-  a.fs->set_kernel(nullptr);
-  kernel.unlocked.notify_all();
-  cluster.world.run_for(1s);
+  ASSERT_EQ(kernel.pages_invalidated_from.size(), 1u);
+  const runtime::Instant began = a.node.now();
+  EXPECT_TRUE(
+      cluster.run(a, kernel.cache.write_direct({file.inode.id, log.handle, 0}, Buffer::zeros(5), true)));
+  EXPECT_GE(a.node.now() - began, 5s);
+}
+
+// Linux accepts the first reply for both requests.
+TEST_F(LeasesTest, the_reply_to_an_older_request_is_current_for_a_newer_one) {
+  const auto get_mode = [](FileSystem* fs, InodeId inode, std::optional<u16>* first) -> Task<void> {
+    const Result<Inode> found = co_await fs->get_attributes(inode).result();
+    if (found && !*first) *first = found->mode;
+  };
+  const InodeId file = create(b, "file").inode.id;
+  std::optional<u16> first;
+  runtime::Scope scope(a.node.executor());
+  cluster.answers_after[meta::GetAttributes::kKind] = 300ms;
+  scope.spawn(get_mode(a.fs.get(), file, &first));
+  cluster.world.run_for(100ms);
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = 0600})));
+  ASSERT_FALSE(first);
+  scope.spawn(get_mode(a.fs.get(), file, &first));
+  cluster.world.run_for(2s);
+  EXPECT_EQ(first, 0600);
 }
 
 TEST_F(LeasesTest, an_older_reply_does_not_weaken_a_write_lease) {

@@ -12,7 +12,6 @@ using namespace std::chrono_literals;
 class Loans : public testing::LeasesTest, public LoanUser {
  protected:
   bool allows_loans() const override { return allows; }
-  bool kernel_has(InodeId) const override { return false; }
   bool may_lend_name(InodeId, const std::string&, InodeId) const override { return true; }
   void on_use(const LoanUse&) override { ++uses; }
 

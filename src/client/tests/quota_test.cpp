@@ -125,6 +125,28 @@ TEST_P(QuotaTest, a_write_is_refused_before_it_is_taken_and_what_was_taken_stays
   EXPECT_EQ(fsync(b, bobs.handle), Errc::ok);
 }
 
+TEST_P(QuotaTest, a_mapping_of_a_full_file_writes_its_changes_back) {
+  const Opened file = create(a, "f", kAlice);
+  limit(1_MiB);
+  ASSERT_EQ(fill(a, file.handle, 64_KiB), 1_MiB);
+  ASSERT_EQ(fsync(a, file.handle), Errc::ok);
+  const std::string base(4096, 'x');
+  std::string mapped = base;
+  for (std::size_t at = 0; at < mapped.size(); at += 64) mapped[at] = 'm';
+  ASSERT_EQ(write(a, file.handle, 1, 1, 'w'), Errc::ok);
+  const auto write_back = [&](std::optional<Buffer> from, std::function<bool()> is_current) {
+    const CachedWrite page{file.handle, 0, Buffer::copy_of(mapped), std::move(from), std::move(is_current)};
+    return cluster.run(a, a.fs->caching().write_back(page)).value();
+  };
+  EXPECT_FALSE(write_back(std::nullopt, [] { return true; })) << "its commit would not be under the lease";
+  EXPECT_EQ(read(a, file.handle, 0, 3), "xwx");
+  EXPECT_TRUE(write_back(Buffer::copy_of(base), nullptr));
+  EXPECT_EQ(fsync(a, file.handle), Errc::ok);
+  mapped[1] = 'w';
+  EXPECT_EQ(read(a, file.handle, 0, 4096), mapped);
+  EXPECT_EQ(used().bytes, static_cast<i64>(1_MiB));
+}
+
 TEST_P(QuotaTest, users_see_what_counts_for_them_and_nothing_of_others) {
   const InodeId top = make_directory("top"), inner = make_directory("inner");
   close(a, create(a, "f", kBob));

@@ -43,7 +43,7 @@ TEST_F(RecoveryTest, a_replay_that_overtakes_the_question_about_a_call_leaves_it
   runtime::Event recovered(next.node.executor());
   runtime::Scope scope(next.node.executor());
   scope.spawn([](FileSystem* fs, runtime::Event* done) -> Task<void> {
-    co_await fs->recover({});
+    co_await fs->recover();
     done->set();
   }(next.fs.get(), &recovered));
   cluster.world.run_for(1s);

@@ -1,8 +1,11 @@
 // Goal: several clients write to one file at the same time, and every write arrives within milliseconds.
 // Method: two clients whose kernels lock pages as Linux does, over simulated messages; each client's writes
 // are compared with the file.
+#include <ranges>
+
 #include <gtest/gtest.h>
 
+#include "client/tests/fake_kernel.h"
 #include "client/tests/shared_cluster.h"
 
 namespace claudefs::client::testing {
@@ -12,58 +15,69 @@ using namespace std::chrono_literals;
 
 // Linux keeps the pages of a write locked until the write is answered, and can drop only unlocked pages. It
 // first writes back pages that a program has changed through a memory map.
-class LockingKernel final : public KernelCaches {
+class LockingKernel final : public FakeKernel {
  public:
-  explicit LockingKernel(SharedCluster::Client& at) : at_(at), unlocked_(at.node.executor()) {
-    at.fs->set_kernel(this);
-  }
-  ~LockingKernel() override { at_.fs->set_kernel(nullptr); }
-  void forget_attributes(InodeId) override {}
-  Task<void> forget_content(InodeId) override {
-    while (locked_) co_await unlocked_.wait();
-    co_await write_mapped();
-  }
-  Task<void> forget_name(InodeId, std::string) override { co_return; }
+  static constexpr u64 kPage = 4096;
+  explicit LockingKernel(SharedCluster::Client& at) : FakeKernel(at) {}
 
-  Task<Result<void>> write(HandleId handle, u64 offset, std::string text, bool append, bool mapped = false) {
-    while (locked_) co_await unlocked_.wait();
-    locked_ = true;
-    Result<void> done =
-        co_await at_.fs->write(handle, offset, Buffer::copy_of(as_bytes(text)), append, mapped).result();
+  // Writes the first page back last.
+  Task<void> invalidate_pages(InodeId, u64 offset, u64 length) override {
+    const u64 end = length == 0 ? UINT64_MAX : offset + length;
+    co_await lock();
+    co_await write_mapped(offset, end);
+    pages_.erase(pages_.lower_bound(offset), pages_.lower_bound(end));
     locked_ = false;
-    unlocked_.notify_all();
+  }
+
+  // Requires that no page is mapped.
+  Task<Result<void>> write(Opened file, u64 offset, std::string text, bool append) {
+    const access::fuse::Transfer at{file.inode.id, file.handle, offset};
+    co_await lock();
+    Result<void> done = co_await cache.write_cached(at, Buffer::copy_of(text), append).result();
+    locked_ = false;
     co_return done;
   }
-  void set_paused(bool is_paused) {
-    locked_ = is_paused;
-    unlocked_.notify_all();
-  }
-  void store_in_map(HandleId handle, u64 offset, std::string text) {
-    mapped_.push_back({handle, offset, text});
+  void set_paused(bool is_paused) { locked_ = is_paused; }
+  // Within one page of the file.
+  Task<Result<void>> store_in_map(Opened file, u64 offset, std::string text) {
+    const u64 begin = offset / kPage * kPage;
+    co_await lock();
+    if (!pages_.contains(begin)) {
+      const ReadResult got = co_await read_pages(file, begin, kPage);
+      pages_[begin] = {{file.inode.id, file.handle, begin}, std::string(Buffer::join(got.pieces).text())};
+    }
+    pages_[begin].bytes.replace(offset - begin, text.size(), text);
+    pages_[begin].is_dirty = true;
+    locked_ = false;
+    co_return Result<void>();
   }
   Task<Result<void>> sync_map(HandleId handle) {
-    co_await write_mapped();
-    co_return co_await at_.fs->fsync(handle).result();
+    co_await lock();
+    co_await write_mapped(0, UINT64_MAX);
+    locked_ = false;
+    co_return co_await client.fs->fsync(handle).result();
   }
 
  private:
-  struct Stored {
-    HandleId handle;
-    u64 offset;
-    std::string text;
+  struct Page {
+    access::fuse::Transfer at;
+    std::string bytes;
+    bool is_dirty = false;
   };
-  Task<void> write_mapped() {
-    while (!mapped_.empty()) {
-      const Stored page = mapped_.back();
-      mapped_.pop_back();
-      EXPECT_TRUE((co_await write(page.handle, page.offset, page.text, false, true).result()).has_value());
+  Task<void> lock() {
+    while (locked_) co_await client.node.executor().sleep(100us);
+    locked_ = true;
+  }
+  Task<void> write_mapped(u64 begin, u64 end) {
+    for (auto& [offset, page] : pages_ | std::views::reverse) {
+      if (offset < begin || offset >= end || !std::exchange(page.is_dirty, false)) continue;
+      const Result<void> done = co_await cache.write_back(page.at, Buffer::copy_of(page.bytes)).result();
+      EXPECT_TRUE(done);
     }
   }
 
-  SharedCluster::Client& at_;
   bool locked_ = false;
-  std::vector<Stored> mapped_;
-  runtime::Condition unlocked_;
+  std::map<u64, Page> pages_;  // by offset
 };
 
 struct Outcome {
@@ -88,13 +102,14 @@ class SharedWritingTest : public ::testing::Test {
     OpenFlags flags;
     flags.write = true;
     const auto made = cluster.run(a, a.fs->create_file(node, flags));
-    files = {*made, *cluster.run(b, b.fs->open(made->inode.id, flags))};
+    files = {*cluster.run(a, kernels[0].open_file(made->inode.id, flags)),
+             *cluster.run(b, kernels[1].open_file(made->inode.id, flags))};
   }
   std::string content(std::size_t at) {
     SharedCluster::Client& client = at == 0 ? a : b;
     const auto got = cluster.run(client, client.fs->read(files[at].handle, 0, 1 << 20));
     std::string out;
-    for (const Buffer& piece : got->pieces) out += piece.text();
+    for (const Buffer& piece : got.value().pieces) out += piece.text();
     return out;
   }
   // Runs `writer` on both clients at the same time until each has done its writes.
@@ -128,8 +143,8 @@ Task<Result<void>> append_line(SharedCluster::Client* at, LockingKernel* kernel,
                                std::string line) {
   OpenFlags flags;
   flags.write = true;
-  const Opened opened = co_await at->fs->open(inode, flags);
-  co_await kernel->write(opened.handle, 0, std::move(line), true);
+  const Opened opened = co_await kernel->open_file(inode, flags);
+  co_await kernel->write(opened, 0, std::move(line), true);
   co_await at->fs->flush(opened.handle);
   co_return co_await at->fs->release(opened.handle).result();
 }
@@ -163,8 +178,7 @@ TEST_F(SharedWritingTest, writes_in_place_of_two_clients_all_arrive) {
     for (int i = 0; i < kWrites; ++i) {
       const runtime::Instant began = at->node.now();
       const u64 offset = i % 10 == 0 ? 0 : static_cast<u64>(2 * i + (who == 'a' ? 0 : 1));
-      const Result<void> done =
-          co_await kernel->write(file.handle, offset, std::string(1, who), false).result();
+      const Result<void> done = co_await kernel->write(file, offset, std::string(1, who), false).result();
       out->add(done, at->node.now() - began);
     }
   });
@@ -217,12 +231,14 @@ TEST_F(SharedWritingTest, a_long_write_to_a_file_that_others_write_too_is_one_co
 }
 
 TEST_F(SharedWritingTest, what_two_clients_store_through_maps_is_there_after_they_sync) {
+  ASSERT_TRUE(cluster.run(a, a.fs->set_attributes(files[0].inode.id, {.size = 8192})));
   run_both([](SharedCluster::Client* at, LockingKernel* kernel, Opened file, char who,
               Outcome* out) -> Task<void> {
     for (int i = 0; i < kWrites; ++i) {
       const runtime::Instant began = at->node.now();
-      kernel->store_in_map(file.handle, who == 'a' ? 0 : 4096,
-                           std::string(4096, static_cast<char>('0' + i % 10)));
+      const std::string page(4096, static_cast<char>('0' + i % 10));
+      const Result<void> stored = co_await kernel->store_in_map(file, who == 'a' ? 0 : 4096, page).result();
+      EXPECT_TRUE(stored);
       const Result<void> done = co_await kernel->sync_map(file.handle).result();
       out->add(done, at->node.now() - began);
     }
@@ -236,18 +252,20 @@ class MappedPagesTest : public SharedWritingTest {
   static constexpr u64 kPages = 40;
   void SetUp() override {
     SharedWritingTest::SetUp();
+    b.chunks->chunks_of = a.chunks.get();
     ASSERT_TRUE(cluster.run(a, a.fs->set_attributes(files[0].inode.id, {.size = kPages * 4096})));
     cluster.world.run_for(5s);
   }
-  // The kernel writes the first of these pages back last.
-  void map_and_store(SharedCluster::Client& at, LockingKernel& kernel, HandleId handle, u64 from, u64 to) {
+  // Leaves out the first three bytes of each page.
+  void map_and_store(LockingKernel& kernel, const Opened& file, u64 from, u64 to, char with = 'm') {
     ASSERT_TRUE(cluster.run(b, b.fs->get_attributes(files[1].inode.id)));  // so nobody has the write lease
-    ASSERT_TRUE(cluster.run(at, at.fs->read(handle, 0, 4096)));
-    for (u64 page = from; page < to; ++page) kernel.store_in_map(handle, page * 4096, std::string(4096, 'm'));
+    for (u64 page = from; page < to; ++page)
+      ASSERT_TRUE(
+          cluster.run(kernel.client, kernel.store_in_map(file, page * 4096 + 3, std::string(4093, with))));
   }
   runtime::Duration time_of_write(const std::string& text) {
     const runtime::Instant began = b.node.now();
-    EXPECT_TRUE(cluster.run(b, kernels[1].write(files[1].handle, 0, text, false)));
+    EXPECT_TRUE(cluster.run(b, kernels[1].write(files[1], 0, text, false)));
     const runtime::Duration took = b.node.now() - began;
     cluster.world.run_for(3s);
     return took;
@@ -256,17 +274,21 @@ class MappedPagesTest : public SharedWritingTest {
 
 TEST_F(MappedPagesTest, earlier_stores_of_another_client_do_not_undo_a_write) {
   for (const std::string text : {"one", "two"}) {
-    map_and_store(a, kernels[0], files[0].handle, 0, kPages);
+    const char with = text == "one" ? 'm' : 'M';
+    map_and_store(kernels[0], files[0], 0, kPages, with);
     time_of_write(text);
-    EXPECT_EQ(content(0).substr(0, 4), text + "m");
+    EXPECT_EQ(content(0).substr(0, 4), text + with);
+    EXPECT_EQ(std::ranges::count(content(1), with), kPages * 4093);
   }
 }
 
 TEST_F(MappedPagesTest, stores_during_a_failed_handover_do_not_undo_a_write) {
-  map_and_store(a, kernels[0], files[0].handle, 0, 1);
+  map_and_store(kernels[0], files[0], 0, 1);
   ASSERT_TRUE(cluster.run(a, a.fs->prepare_handover()));
-  map_and_store(a, kernels[0], files[0].handle, 0, kPages);
+  map_and_store(kernels[0], files[0], 0, kPages);
   kernels[0].set_paused(true);
+  access::fuse::KernelState state;
+  ASSERT_TRUE(sim::run(cluster.world, a.node, kernels[0].cache.hand_over(&state)));
   ASSERT_TRUE(cluster.run(a, a.fs->hand_over()));
   runtime::Scope resuming(a.node.executor());
   resuming.spawn([](SharedCluster::Client* at, LockingKernel* kernel) -> Task<void> {
@@ -274,24 +296,22 @@ TEST_F(MappedPagesTest, stores_during_a_failed_handover_do_not_undo_a_write) {
     at->fs->take_back();
     kernel->set_paused(false);
   }(&a, &kernels[0]));
-  EXPECT_GT(time_of_write("one"), 400ms);
+  time_of_write("one");
   EXPECT_EQ(content(0).substr(0, 4), "onem");
+  EXPECT_EQ(std::ranges::count(content(1), 'm'), kPages * 4093);
 }
 
-TEST_F(MappedPagesTest, two_writebacks_that_wait_for_each_other_delay_only_one_write) {
+TEST_F(MappedPagesTest, the_writebacks_of_two_clients_delay_no_write_of_a_third) {
   SharedCluster::Client& c = cluster.add_client("c");
+  a.chunks->chunks_of = c.chunks.get();
+  c.chunks->chunks_of = a.chunks.get();
   LockingKernel third(c);
-  int round = 0;
-  for (const runtime::Duration limit : {1500ms, 100ms, 100ms}) {
-    if (++round == 3) {
-      ASSERT_TRUE(cluster.run(a, a.fs->rename({meta::kRootInode, "shared", meta::kRootInode, "first"})));
-      SetUp();
-    }
-    const HandleId handle = cluster.run(c, c.fs->open(files[0].inode.id, {.write = true}))->handle;
-    map_and_store(a, kernels[0], files[0].handle, 1, 20);
-    map_and_store(c, third, handle, 20, kPages);
-    EXPECT_LT(time_of_write("one"), limit);
-    if (round < 3) EXPECT_EQ(std::ranges::count(content(0), 'm'), (kPages - 1) * 4096);
+  const Opened file = cluster.run(c, third.open_file(files[0].inode.id, {.write = true})).value();
+  for (const char with : {'m', 'M'}) {
+    map_and_store(kernels[0], files[0], 1, 20, with);
+    map_and_store(third, file, 20, kPages, with);
+    EXPECT_LT(time_of_write("one"), 100ms);
+    EXPECT_EQ(std::ranges::count(content(0), with), (kPages - 1) * 4093);
   }
 }
 

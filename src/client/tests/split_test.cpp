@@ -7,6 +7,7 @@
 
 #include <gtest/gtest.h>
 
+#include "client/tests/fake_kernel.h"
 #include "client/tests/shared_cluster.h"
 
 namespace claudefs::client::testing {
@@ -223,77 +224,63 @@ TEST_F(SplitTest, what_is_known_under_leases_sends_nothing) {
   EXPECT_EQ(cluster.requests, before);
 }
 
-// Notes what the kernel was told to forget.
-struct Kernel final : KernelCaches {
-  std::vector<InodeId> attributes;
-  std::vector<std::pair<InodeId, std::string>> names;
-  void forget_attributes(InodeId inode) override { attributes.push_back(inode); }
-  runtime::Task<void> forget_content(InodeId) override { co_return; }
-  runtime::Task<void> forget_name(InodeId parent, std::string name) override {
-    names.emplace_back(parent, std::move(name));
-    co_return;
-  }
-};
-
 TEST_F(SplitTest, a_kernel_keeps_names_as_long_as_the_lease_of_their_fragment) {
   fill(a, 0, 40);
   cluster.world.run_for(6s);
-  Kernel kernel;
-  b.fs->set_kernel(&kernel);
+  FakeKernel kernel(b);
   const auto give = [&](int number) {
     const auto found = cluster.run(b, b.fs->lookup(directory, fmt::format("f{}", number)));
-    return found ? b.fs->give_name(directory, fmt::format("f{}", number), found->id) : 0s;
+    return found ? kernel.give_name(directory, fmt::format("f{}", number), found->id) : 0s;
   };
   for (int i = 0; i < 40; ++i) (void)give(i);  // the client learns in which fragments the names are
   for (int i = 0; i < 40; ++i) EXPECT_GT(give(i), 0s) << i;
   EXPECT_FALSE(is_there(b, "new"));
-  EXPECT_GT(b.fs->give_name(directory, "new", InodeId{}), 0s);
+  EXPECT_GT(kernel.give_name(directory, "new", InodeId{}), 0s);
   // Gives the kernel only answers that the client's own cache confirms.
-  EXPECT_EQ(b.fs->give_name(directory, "new", directory), 0s);
-  EXPECT_EQ(b.fs->give_name(directory, "never asked for", InodeId{}), 0s);
-  EXPECT_TRUE(kernel.names.empty());
+  EXPECT_EQ(kernel.give_name(directory, "new", directory), 0s);
+  EXPECT_EQ(kernel.give_name(directory, "never asked for", InodeId{}), 0s);
+  EXPECT_TRUE(kernel.invalidated_names.empty());
 
   create(a, "new");
-  const auto& forgotten = kernel.names;
+  const auto& forgotten = kernel.invalidated_names;
   EXPECT_EQ(std::ranges::count(forgotten, std::pair(directory, std::string("new"))), 1);
   EXPECT_LT(forgotten.size(), 20u);  // names in other fragments stay valid
   for (const auto& [parent, name] : forgotten) EXPECT_EQ(parent, directory) << name;
   EXPECT_TRUE(is_there(b, "new"));
   const InodeId made = cluster.run(b, b.fs->lookup(directory, "new"))->id;
-  EXPECT_EQ(b.fs->give_name(directory, "new", made), 0s);  // others change this place too often for a lease
+  EXPECT_EQ(kernel.give_name(directory, "new", made), 0s);  // others change this place too often for a lease
   cluster.world.run_for(6s);
-  EXPECT_GT(b.fs->give_name(directory, "new", made), 0s);
-  kernel.names.clear();
+  EXPECT_GT(kernel.give_name(directory, "new", made), 0s);
+  kernel.invalidated_names.clear();
   EXPECT_TRUE(unlink(a, "new"));
   EXPECT_EQ(std::ranges::count(forgotten, std::pair(directory, std::string("new"))), 1);
-  b.fs->set_kernel(nullptr);
 }
 
 TEST_F(SplitTest, a_kernel_keeps_attributes_as_long_as_all_leases_that_they_are_made_of) {
   fill(a, 0, 40);
   cluster.world.run_for(3s);
-  Kernel kernel;
-  b.fs->set_kernel(&kernel);
-  EXPECT_EQ(b.fs->give_attributes(directory), 0s);
+  FakeKernel kernel(b);
+  const Inode inode = attributes(a);
+  EXPECT_EQ(kernel.cache.give_attributes(inode), 0s);
   EXPECT_EQ(attributes(b).size, 40u);
-  EXPECT_GT(b.fs->give_attributes(directory), 0s);
+  EXPECT_GT(kernel.cache.give_attributes(inode), 0s);
   int told = 0;
   for (int i = 0; i < 12; ++i) {
     create(a, fmt::format("new{}", i));  // goes to one fragment, or to the directory's own range
-    EXPECT_EQ(kernel.attributes, std::vector<InodeId>(static_cast<std::size_t>(++told), directory));
-    EXPECT_EQ(b.fs->give_attributes(directory), 0s);
+    EXPECT_EQ(kernel.invalidated_attributes,
+              std::vector<InodeId>(static_cast<std::size_t>(++told), directory));
+    EXPECT_EQ(kernel.cache.give_attributes(inode), 0s);
     const u64 before = cluster.requests;
     EXPECT_EQ(attributes(b).size, 41u + static_cast<u64>(i));
     EXPECT_LE(cluster.requests - before, 3u);  // asks only for what was changed
-    EXPECT_GT(b.fs->give_attributes(directory), 0s);
+    EXPECT_GT(kernel.cache.give_attributes(inode), 0s);
   }
   // This changes all fragments, but the kernel gets only one notice.
   AttributeChange change;
   change.mode = 0700;
   ASSERT_TRUE(cluster.run(a, a.fs->set_attributes(directory, change)).has_value());
-  EXPECT_EQ(kernel.attributes.size(), static_cast<std::size_t>(++told));
+  EXPECT_EQ(kernel.invalidated_attributes.size(), static_cast<std::size_t>(++told));
   EXPECT_EQ(attributes(b).mode, 0700);
-  b.fs->set_kernel(nullptr);
 }
 
 TEST_F(SplitTest, times_that_are_set_are_those_of_the_whole) {

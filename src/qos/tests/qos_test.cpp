@@ -110,13 +110,12 @@ TEST(Qos, a_rebuild_and_clients_get_their_shares) {
   EXPECT_NEAR(rebuilt() - before, 15_MiB, 1_MiB);
 }
 
-// Writes its dirty pages when it must drop them, as Linux does for a memory map.
-struct DirtyKernel final : client::KernelCaches {
-  void forget_attributes(InodeId) override {}
-  Task<void> forget_name(InodeId, std::string) override { co_return; }
-  Task<void> forget_content(InodeId) override {
+// Writes its dirty pages back during a recall.
+struct DirtyCache final : client::ExternalCache {
+  Task<void> revoke(InodeId, client::Recalled) override {
     if (dirty.empty()) co_return;
-    const Result<void> written = co_await files->write(handle, 0, std::exchange(dirty, {}), false, true);
+    client::CachedWrite pages{handle, 0, std::exchange(dirty, {})};
+    const Result<bool> written = co_await files->caching().write_back(std::move(pages)).result();
     EXPECT_TRUE(written);
   }
   client::FileSystem* files = nullptr;
@@ -125,16 +124,16 @@ struct DirtyKernel final : client::KernelCaches {
 };
 
 TEST(Qos, a_recall_does_not_wait_for_credit_and_the_debt_is_repaid) {
-  DirtyKernel kernel;
+  DirtyCache cache;
   QosRig rig;
   rig.set(volume, "a1", {{max_write, 64_KiB}});
   rig.mount("a1");
-  kernel.files = &rig.files();
-  rig.files().set_kernel(&kernel);
-  kernel.handle = rig.create("mapped");
-  ASSERT_TRUE(rig.run(rig.files().write(kernel.handle, 0, Buffer::zeros(1))));
+  cache.files = &rig.files();
+  rig.files().caching().attach(&cache);
+  cache.handle = rig.create("mapped");
+  ASSERT_TRUE(rig.run(rig.files().write(cache.handle, 0, Buffer::zeros(1))));
   rig.write_forever("later", 1000);
-  const Buffer content = kernel.dirty = simulator::noise_for("mapped", 3_MiB);
+  const Buffer content = cache.dirty = simulator::noise_for("mapped", 3_MiB);
   rig.mount("a1");
   const runtime::Instant began = rig.machines.back().node->now();
   ASSERT_TRUE(rig.run(rig.files().set_attributes(rig.find("mapped").value().id, {.mode = 0600})));
