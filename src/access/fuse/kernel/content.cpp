@@ -187,13 +187,18 @@ Task<Result<void>> KernelCache::write_cached(Transfer at, Buffer data, bool appe
 Task<Result<void>> KernelCache::allocate(InodeId inode, client::HandleId handle,
                                          client::AllocateRequest request) {
   const meta::ByteRange range{request.offset, request.length};
-  const bool knew_size = row(inode).size.is_current();
   co_await (request.mode == client::AllocateMode::allocate
                 ? fs_.allocate(handle, request)
                 : change(inode, range, fs_.allocate(handle, request)));
   if (request.keep_size) co_return Result<void>();
-  if (!knew_size) mark_stale(inode);  // Linux zeroes them from the size that it knows
-  note_write(inode, range.offset + range.length, false);
+  // When its caller runs again, Linux 7.3 zeroes the pages from its size to the range's end. By then they may
+  // have other mounts' bytes, and a mapping would write those zeros back.
+  const u64 end = range.offset + range.length;
+  if (KernelSize& size = row(inode).size; end > size.certain_end()) {
+    size.doubt();
+    co_await update(inode);
+  }
+  note_write(inode, end, false);
   record(inode, RecordFloor::always);
   co_return Result<void>();
 }
