@@ -15,6 +15,23 @@ bool overlap(meta::ByteRange a, meta::ByteRange b) {
 
 meta::ByteRange from(u64 offset) { return {offset, PageOrigins::kAll.length - offset}; }
 
+// Linux has copied the bytes into its pages before the request. Returns true if a later read has overtaken
+// that: then it has dropped those pages since, and they have what the read returned.
+bool note_copied_write(WrittenFile& file, client::CallId call, const meta::Extent& written) {
+  std::erase_if(file.fills, [call](const auto& fill) { return call.value == 0 || fill.first < call.value; });
+  bool is_overtaken = false;
+  std::vector<PageOrigins::Piece> refilled;
+  for (const auto& [number, range] : file.fills) {
+    is_overtaken |= overlap(range, {written.offset, written.length});
+    const u64 begin = std::max(range.offset, written.offset);
+    const u64 end = std::min(range.offset + range.length, written.offset + written.length);
+    if (begin < end) std::ranges::move(file.origins.in({begin, end - begin}), std::back_inserter(refilled));
+  }
+  file.origins.set_copy(written);
+  for (PageOrigins::Piece& piece : refilled) file.origins.add(std::move(piece));
+  return is_overtaken;
+}
+
 }  // namespace
 
 // A read that overlaps a change may fill pages with or without it.
@@ -67,7 +84,11 @@ Task<Result<client::ReadResult>> KernelCache::read_pages(Transfer at, u64 length
   fs_.lending().end_write_loan(at.inode);
   const Accessing access(*this, at.inode, {{at.offset, length}});
   KernelInode& known = *access.row;
-  if (known.written) known.written->last_read = std::max(known.written->last_read, at.call.value);
+  if (known.written) {
+    auto& fills = known.written->fills;
+    if (fills.size() == kMaxBackgroundRequests) fills.erase(fills.begin());
+    fills.emplace_back(at.call.value, meta::ByteRange{at.offset, length});
+  }
   client::ReadResult got = co_await fs_.read(at.handle, at.offset, length);
   known.pages.on_fill();
   const u64 end = at.offset + got.size();
@@ -167,9 +188,9 @@ Task<Result<void>> KernelCache::write_cached(Transfer at, Buffer data, bool appe
   const std::shared_ptr<WrittenFile> file = options_.merges_mappings ? known.written : nullptr;
   // Linux 7.3 zeroes its pages from the size that it knows, where the file may have content.
   const bool may_be_misplaced = !known.size.is_current() && (append || at.offset > known.size.certain_end());
-  const bool is_overtaken = file && at.call.value != 0 && file->last_read > at.call.value;
+  const bool is_overtaken = file && note_copied_write(*file, at.call, written);
   known.pages.on_fill();
-  if (file && may_be_misplaced) file->origins.set_copy(written);
+  if (is_overtaken) co_await freeze(at.inode, pages_of(range), Freeze::all);
   Result<void> done = co_await fs_.write(at.handle, at.offset, std::move(data), append, at.call).result();
   known.pages.on_fill();
   if (done) note_write(at.inode, range.offset + range.length, append);
@@ -179,7 +200,6 @@ Task<Result<void>> KernelCache::write_cached(Transfer at, Buffer data, bool appe
                         !(access.is_overlapped() && !CFS_MUTANT(client_keeps_missed_pages));
   if (!is_valid) mark_stale(at.inode);
   if (file && is_valid) file->origins.set(range, PageOrigins::Kind::file);
-  if (file && !is_valid) file->origins.set_copy(written);
   record(at.inode);
   co_return done;
 }

@@ -204,7 +204,9 @@ struct ContentAccess {
 struct WrittenFile {
   PageOrigins origins;
   bool is_pinning = false;
-  u64 last_read = 0;  // the kernel numbers its requests in order, but reactors may pass them on in another
+  // The last reads into pages. The kernel numbers its requests in order, but reactors may pass them on in
+  // another.
+  std::vector<std::pair<u64, meta::ByteRange>> fills;
   u64 recorded_floor = 0;
   meta::ByteRange recorded_copies;
   client::Record record;
