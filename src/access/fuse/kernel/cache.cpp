@@ -319,6 +319,7 @@ bool KernelCache::may_lend(const client::Inode& inode) const {
 bool KernelCache::may_lend_for_writing(client::HandleId handle, InodeId inode) const {
   const KernelInode* const known = find(inode);
   return client_.is_direct(handle) && known != nullptr && !known->pages.may_exist() &&
+         (!known->written || known->written->origins.is_empty()) &&
          std::ranges::all_of(known->accesses, &ContentAccess::is_change);
 }
 

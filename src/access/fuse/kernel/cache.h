@@ -142,7 +142,6 @@ class KernelCache final : public client::ExternalCache {
     InodeId directory{};
     runtime::Instant attributes_until{};
   };
-  enum class Freeze : bool { cached, all };
 
   // cache.cpp
   void erase_if_unused(InodeId inode, const KernelInode& row);
@@ -168,7 +167,7 @@ class KernelCache final : public client::ExternalCache {
   // mappings.cpp
   static void note_origin(KernelInode& row, meta::ByteRange range, const client::ReadResult& got,
                           u64 copy_from);
-  Task<void> freeze(InodeId inode, meta::ByteRange range, Freeze which);
+  Task<void> freeze(InodeId inode, meta::ByteRange range);
   Task<void> keep_chunks(std::weak_ptr<WrittenFile> file);
   Task<std::optional<Buffer>> base_of(std::shared_ptr<WrittenFile> file, u64 offset, Buffer data);
   // inheritance.cpp

@@ -133,7 +133,8 @@ Task<Result<T>> KernelCache::change(InodeId inode, meta::ByteRange range, Task<R
   };
   if (!orders_writes_ && is_cached())
     if (const Waiting waiting(*this); waiting) co_await invalidate_range(inode, pages);
-  if (is_cached() && !CFS_MUTANT(write_forgets_page_origins)) co_await freeze(inode, pages, Freeze::cached);
+  // Even a page that is gone may still be on its way back.
+  if (access.row->written && !CFS_MUTANT(write_forgets_page_origins)) co_await freeze(inode, pages);
   Result<T> done = co_await std::move(verb).result();
   if ((!is_cached() && !access.is_overlapped()) || CFS_MUTANT(append_leaves_old_pages)) co_return done;
   if (const Waiting waiting(*this); waiting)
@@ -190,7 +191,7 @@ Task<Result<void>> KernelCache::write_cached(Transfer at, Buffer data, bool appe
   const bool may_be_misplaced = !known.size.is_current() && (append || at.offset > known.size.certain_end());
   const bool is_overtaken = file && note_copied_write(*file, at.call, written);
   known.pages.on_fill();
-  if (is_overtaken) co_await freeze(at.inode, pages_of(range), Freeze::all);
+  if (is_overtaken) co_await freeze(at.inode, pages_of(range));
   Result<void> done = co_await fs_.write(at.handle, at.offset, std::move(data), append, at.call).result();
   known.pages.on_fill();
   if (done) note_write(at.inode, range.offset + range.length, append);

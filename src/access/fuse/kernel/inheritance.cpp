@@ -46,7 +46,7 @@ Task<void> KernelCache::hand_over(KernelState* state) {
   }
   for (const InodeId inode : written) {
     const Pinned known(*this, inode);
-    co_await freeze(inode, PageOrigins::kAll, Freeze::all);
+    co_await freeze(inode, PageOrigins::kAll);
     if (!known->written) continue;
     mark_stale(inode);
     state->written.push_back({inode, known->size.floor(), known->written->origins.in(PageOrigins::kAll)});

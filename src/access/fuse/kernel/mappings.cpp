@@ -34,12 +34,12 @@ void KernelCache::note_origin(KernelInode& row, meta::ByteRange range, const cli
 }
 
 // Call this before the file's content changes beneath its pages.
-Task<void> KernelCache::freeze(InodeId inode, meta::ByteRange range, Freeze which) {
+Task<void> KernelCache::freeze(InodeId inode, meta::ByteRange range) {
   const Pinned known(*this, inode);
   const std::shared_ptr<WrittenFile> file = known->written;
   if (!file) co_return;
   const u64 end = range.offset + range.length;
-  while (const auto next = file->origins.first_of_file(range, which == Freeze::cached)) {
+  while (const auto next = file->origins.first_of_file(range)) {
     Result<std::vector<meta::Extent>> content = fail(Errc::too_big, "too many pages are cached");
     if (file->origins.cached_copy_bytes() < kMaxFrozenBytes)
       content = co_await client_.extents(inode, *next).result();
@@ -118,7 +118,7 @@ Task<Result<void>> KernelCache::write_back(Transfer at, Buffer data) {
     whole.is_current = [file, range] { return file->origins.is_file(range); };
     if (co_await client_.write_back(std::move(whole))) co_return Result<void>();
   }
-  co_await freeze(at.inode, pages_of(range), Freeze::all);
+  co_await freeze(at.inode, pages_of(range));
   write.base = co_await base_of(file, at.offset, data);
   if (!write.base) {
     log::warn("fuse", "cannot tell which bytes a mapping has changed; its pages go to lost+found",

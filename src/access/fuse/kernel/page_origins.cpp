@@ -115,6 +115,7 @@ void PageOrigins::freeze(const meta::Extent& content, Kind kind) {
     piece.kind = kind;
     assign(std::move(piece));
   }
+  if (uncached_bytes_ > kMaxUncachedBytes) evict();
 }
 
 void PageOrigins::end_invalidation(meta::ByteRange range, u64 epoch) {
@@ -154,11 +155,11 @@ bool PageOrigins::any_cached(meta::ByteRange range) const {
   return false;
 }
 
-std::optional<meta::ByteRange> PageOrigins::first_of_file(meta::ByteRange range, bool only_cached) const {
+std::optional<meta::ByteRange> PageOrigins::first_of_file(meta::ByteRange range) const {
   const u64 end = range.offset + range.length;
   for (auto at = first_from(range.offset); range.length != 0 && at != pieces_.end() && at->first < end;
        ++at) {
-    if (at->second.kind != Kind::file || (only_cached && !at->second.is_cached)) continue;
+    if (at->second.kind != Kind::file) continue;
     const u64 begin = std::max(at->first, range.offset);
     return meta::ByteRange{begin, std::min(at->second.end(), end) - begin};
   }

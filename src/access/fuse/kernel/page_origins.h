@@ -40,10 +40,11 @@ class PageOrigins {
   void end_invalidation(meta::ByteRange range, u64 epoch);
   void drop_uncached();
 
+  bool is_empty() const { return pieces_.empty(); }
   bool is_file(meta::ByteRange range) const;  // all of it
   bool any_cached(meta::ByteRange range) const;
   // The first part of the range that is of Kind::file.
-  std::optional<meta::ByteRange> first_of_file(meta::ByteRange range, bool only_cached) const;
+  std::optional<meta::ByteRange> first_of_file(meta::ByteRange range) const;
   std::vector<Piece> in(meta::ByteRange range) const;      // ascending, and clipped
   u64 cached_copy_bytes() const { return cached_bytes_; }  // of memory
   // Includes all cached pieces that are not of Kind::file.

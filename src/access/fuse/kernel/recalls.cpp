@@ -47,7 +47,7 @@ Task<void> KernelCache::revoke(InodeId inode, client::Recalled recalled) {
     known->size.doubt();
     release_pages(inode, *known);
     if (is_written && !CFS_MUTANT(recall_forgets_page_origins))
-      co_await run_detached(freeze(inode, PageOrigins::kAll, Freeze::all));
+      co_await run_detached(freeze(inode, PageOrigins::kAll));
   }
   co_await names_.revoke(inode, recalled);
 }
