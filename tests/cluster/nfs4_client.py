@@ -1,4 +1,4 @@
-"""A minimal NFSv4.2 client that acts as root. libnfs has only version 4.0, which the gateway does not serve."""
+"""A minimal NFSv4.2 client that acts as root by default. libnfs has only version 4.0, which the gateway lacks."""
 import socket
 
 from lib import check
@@ -36,6 +36,7 @@ class Session:
     def __init__(self, port: int, export: str) -> None:
         self.stream = socket.create_connection(("127.0.0.1", port), 60).makefile("rwb")
         self.export, self.xid, self.sequence = export, 0, 0
+        self.uid, self.gid, self.groups = 0, 0, ()
         client_and_sequence = self.must((EXCHANGE_ID, bytes(8), "test", 0, 0, 0))[8:20]
         limits = xdr(0, 100_000, 100_000, 10_000, 16, 1, 0)
         self.id = self.must((CREATE_SESSION, client_and_sequence, 0, limits, limits, 0, 1, 0))[8:24]
@@ -44,7 +45,8 @@ class Session:
     def compound(self, *operations: Operation) -> tuple[int, bytes]:
         """Returns the status of the last operation, and the encoded results of all."""
         self.xid += 1
-        header = xdr(self.xid, 0, 2, 100003, 4, 1, 1, opaque(xdr(0, "test", 0, 0, 0)), 0, 0)
+        credential = xdr(0, "test", self.uid, self.gid, len(self.groups), *self.groups)
+        header = xdr(self.xid, 0, 2, 100003, 4, 1, 1, opaque(credential), 0, 0)
         request = xdr(header, "", 2, len(operations), *(xdr(*operation) for operation in operations))
         self.stream.write(xdr(LAST_FRAGMENT | len(request), request))
         self.stream.flush()

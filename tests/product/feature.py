@@ -1,0 +1,89 @@
+"""How a feature declares its set-up, actions and checks, and how an action makes its random choices."""
+import functools
+import importlib
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Callable
+
+
+class Inapplicable(Exception):
+    """The action does not apply in this state, or the manual leaves its result open. It must have changed nothing."""
+
+
+def assume(condition):
+    if not condition:
+        raise Inapplicable
+
+
+class Pick:
+    """Draws an action's choices and records them, or repeats recorded ones. Choices are strings, numbers or booleans.
+
+    A recorded choice that is no longer a candidate makes the action inapplicable, so any subset of a run is valid.
+    """
+
+    def __init__(self, random=None, recorded=()):
+        self.random, self.recorded, self.made = random, list(recorded), []
+
+    def __call__(self, candidates):
+        candidates = list(candidates)
+        assume(candidates and (self.random or self.recorded))
+        choice = self.random.choice(candidates) if self.random else self.recorded.pop(0)
+        assume(choice in candidates)
+        self.made.append(choice)
+        return choice
+
+
+@dataclass
+class Action:
+    name: str
+    function: Callable
+    weight: float
+    when_full: bool  # the manual promises that it works on a full cluster
+
+
+class Feature:
+    def __init__(self, module, needs=(), always=False, sites=1, nodes=1, policies=()):
+        """`policies` go to every new volume."""
+        self.name, self.needs, self.always = module.rpartition(".")[2], needs, always
+        self.sites, self.nodes, self.policies = sites, nodes, policies
+        self.actions, self.hooks = [], {"set_up": [], "check": [], "last_check": [], "clear": []}
+
+    def action(self, weight, when_full=False):
+        """Declares function(world, pick), which calls the product, judges the outcome and updates the model."""
+        def declare(function):
+            self.actions.append(Action(f"{self.name}.{function.__name__}", function, weight, when_full))
+            return function
+        return declare
+
+    def hook(self, function):
+        """Declares set_up(world), check(world) after each phase, last_check(world), or clear(world).
+
+        `clear` ends whatever would prevent the final deletion of all volumes.
+        """
+        self.hooks[function.__name__].append(function)
+        return function
+
+
+@functools.cache
+def all_features():
+    names = sorted(path.stem for path in Path(__file__).with_name("features").glob("[a-z]*.py"))
+    return {name: importlib.import_module(f"product.features.{name}").feature for name in names}
+
+
+def with_needs(names):
+    """These features, those that they need and those that are always on. Each comes after its needs."""
+    ordered = {}
+
+    def add(feature):
+        for name in feature.needs:
+            add(all_features()[name])
+        ordered[feature.name] = feature
+
+    for feature in all_features().values():
+        if feature.always or feature.name in names:
+            add(feature)
+    return list(ordered.values())
+
+
+def optional_names():
+    return [name for name, feature in all_features().items() if not feature.always]

@@ -1,0 +1,58 @@
+"""Machines that are enrolled for one volume and some users, as a tenant's are (docs/security.md)."""
+from product.feature import Feature
+from product.model.users import NOBODY, PEOPLE
+from product.promises.access import probe
+from product.violation import ACCESS, require
+
+feature = Feature(__name__)
+
+
+def pick_rights(pick, volume):
+    """Returns the options, whether they allow only reads, and the highest uid."""
+    is_read_only, last = pick((False, True)), pick(user.uid for user in PEOPLE)
+    options = ["--volume", volume.name, "--uid", f"{PEOPLE[0].uid}-{last}", *["--read-only"] * is_read_only]
+    return options, is_read_only, last
+
+
+def create_token(world, site, name, options):
+    token = world.admin(site, "client token", "--name", name, *options, "--json")["token"]
+    world.name_output(f"TOKEN{world.number()}", token, "jq -r .token")
+    return token
+
+
+def mount(world, volume, file, where):
+    return world.run("claudefs", "mount", f"{volume.site.address(1)}/{volume.name}", where, "--cluster", file,
+                     "--metrics=off")
+
+
+@feature.action(2)
+def enrol(world, pick):
+    """It can do no more than its users may, and nothing in other volumes."""
+    volume = world.pick_volume(pick)
+    first, (options, is_read_only, last) = pick_rights(pick, volume)[0], pick_rights(pick, volume)
+    site, name = volume.site, f"client{world.number()}"
+    file, where = f"{world.work}/{name}.toml", f"{world.work}/{name}"
+    world.must("claudefs", "enroll", site.address(1), "--token", create_token(world, site, name, first), "--out", file)
+    if options != first:
+        world.admin(site, "client set-rights", name, *options)
+        world.admin(None, "client renew", "--cluster", file)
+    world.must("mkdir", where)
+    for other in (each for each in world.volumes if each.site is site and each is not volume):
+        require(mount(world, other, file, where).code, ACCESS, "a client mounts another volume", other.name)
+        world.refused(None, "snapshot create", other.name, "--cluster", file)
+        world.refused(None, "trash list", "--volume", other.name, "--cluster", file)
+    done = mount(world, volume, file, where)
+    require(not done.code, ACCESS, "a client cannot mount its volume", done.err)
+    probe(where, volume.root, "an enrolled client", is_read_only,
+          lambda user: user if PEOPLE[0].uid <= user.uid <= last else NOBODY)
+    world.must("claudefs", "umount", where)
+    world.admin(site, "client revoke", name, "--yes")
+
+
+@feature.action(0.5)
+def cancel_token(world, pick):
+    site, name = world.pick_volume(pick).site, f"client{world.number()}"
+    token = create_token(world, site, name, [])
+    world.admin(site, "client cancel-token", token)
+    done = world.run("claudefs", "enroll", site.address(1), "--token", token, "--out", f"{world.work}/{name}.toml")
+    require(done.code and name not in str(world.ask(site, "client tokens")), ACCESS, "a cancelled token works", name)

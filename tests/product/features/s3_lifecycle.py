@@ -1,0 +1,41 @@
+"""Lifecycle rules (docs/s3-settings.md). One with a past date expires a prefix; one of seven days expires nothing."""
+from product.child import in_child
+from product.feature import Feature, assume
+from product.features.s3 import adopt_directories, assume_changeable, client, configure, delete_in_model, pick_bucket
+from product.model.tree import FILE
+from product.observe import read_tree
+from product.violation import TRUTH, eventually, require
+
+feature = Feature(__name__, needs=("s3",))
+RULES = ("<LifecycleConfiguration><Rule><Status>Enabled</Status><Prefix>{}</Prefix>"
+         "<Expiration><Date>2020-01-01T00:00:00Z</Date></Expiration></Rule>"
+         "<Rule><Status>Enabled</Status><Prefix></Prefix><Expiration><Days>7</Days></Expiration>"
+         "<NoncurrentVersionExpiration><NoncurrentDays>7</NoncurrentDays></NoncurrentVersionExpiration></Rule>"
+         "</LifecycleConfiguration>")
+
+
+@feature.action(4, when_full=True)
+def expire(world, pick):
+    volume, bucket, top = pick_bucket(world, pick)
+    prefix = pick(("d/", "e/", "x", "f", "g"))
+    keys = [key for key in top.paths(FILE) if key.startswith(prefix) and not top.find(key).protection]
+    assume(keys and not (bucket.is_versioned and (world.is_full or volume.is_limited)))
+    for key in keys:
+        assume_changeable(volume, bucket, top, key)
+        assume(volume.root.links(top.find(key)) == 1)
+    configure(world, volume, bucket, "PUT", "lifecycle", RULES.format(prefix))
+
+    def check_expired():
+        left = set(keys) & set(in_child(read_tree, volume.at(bucket.path), False))
+        require(not left, TRUTH, "a lifecycle rule does not run", f"{bucket.name} still has {sorted(left)}")
+
+    # A gateway looks for due rules as often as it looks for idle uploads.
+    sweeper = client(world, volume).serve("sweeper", "--upload-days", "1s")
+    eventually(check_expired)
+    sweeper.stop()
+    world.record("sleep 5; kill $!")
+    configure(world, volume, bucket, "DELETE", "lifecycle")
+    for key in keys:
+        delete_in_model(volume, bucket, key)
+    for key in keys:
+        adopt_directories(world, volume, bucket, key, lambda node: node.made_by_s3)

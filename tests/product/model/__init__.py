@@ -1,0 +1,1 @@
+"""What the manual says that the product holds. Nothing here calls the product."""

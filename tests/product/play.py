@@ -1,0 +1,135 @@
+"""One run: a world, phases of steps, and the promises after each phase."""
+import dataclasses
+import os
+import random
+import shutil
+import tempfile
+import time
+import traceback
+
+from lib import Failure, clear_up, enter_own_mounts, enter_own_network
+
+from product import promises
+from product.child import in_child
+from product.feature import Inapplicable, Pick, optional_names, with_needs
+from product.violation import Violation
+from product.world import World
+
+CHECK = ["check", []]  # the step that ends a phase
+OPENING = 12  # steps that only make files, so that the features have something to act on
+
+
+@dataclasses.dataclass
+class Run:
+    features: list
+    steps: list = dataclasses.field(default_factory=list)  # [action, choices]
+    signature: str = ""  # of the failure
+    failure: str = ""
+    is_at_end: bool = False  # it has reached the last checks
+    seconds: float = 0
+    transcript: list = dataclasses.field(default_factory=list)
+    operations: list = dataclasses.field(default_factory=list)
+
+
+def features_of(seed):
+    """A few, since a fault of two features hides when all are busy. A new feature changes few seeds."""
+    ranked = sorted(optional_names(), key=lambda name: random.Random(f"{seed} {name}").random())
+    return sorted(ranked[:random.Random(seed).randint(3, 6)])
+
+
+def take_step(world, run, action, pick):
+    """Returns whether it applied."""
+    if world.is_full and not action.when_full:
+        return False
+    run.steps.append([action.name, pick.made])
+    try:
+        action.function(world, pick)
+    except Inapplicable:
+        run.steps.pop()
+        return False
+    return True
+
+
+def check(world, run):
+    run.steps.append(CHECK)
+    promises.check_all(world)
+
+
+def finish(world, run):
+    run.is_at_end = True
+    promises.check_at_end(world)
+
+
+def explore(world, run, seed, phases, length):
+    draw = random.Random(seed)
+    actions = [action for feature in world.features.values() for action in feature.actions]
+    weights = [action.weight * draw.choice((0.3, 1, 1, 3)) for action in actions]
+    opening = [action for action in actions if action.name in ("files.mkdir", "files.write")]
+    for _ in range(OPENING):
+        take_step(world, run, draw.choice(opening), Pick(draw))
+    for _ in range(phases):
+        for _ in range(length):
+            any(take_step(world, run, draw.choices(actions, weights)[0], Pick(draw)) for _ in range(200))
+        check(world, run)
+    finish(world, run)
+
+
+def repeat(world, run, steps, to_the_end):
+    actions = {action.name: action for feature in world.features.values() for action in feature.actions}
+    for name, choices in steps:
+        if [name, choices] == CHECK:
+            check(world, run)
+        elif name in actions:
+            take_step(world, run, actions[name], Pick(recorded=choices))
+    if to_the_end:
+        finish(world, run)
+
+
+def isolate():
+    """Call it first. No other program can then take a killed node's port, or keep a copy of a mount."""
+    os.umask(0o022)
+    enter_own_network()
+    enter_own_mounts()
+
+
+def play_here(work, features, script, arguments):
+    world, run, began = World(work, with_needs(features)), Run(features), time.monotonic()
+    try:
+        world.start()
+        world.run_hooks("set_up")
+        script(world, run, *arguments)
+    except Violation as violation:
+        run.signature, run.failure = violation.signature, str(violation)
+    except Failure as failure:
+        run.signature, run.failure = "truth: a call hangs or fails", f"truth: a call hangs or fails: {failure}"
+    except Exception:
+        run.signature, run.failure = "an error in the test", traceback.format_exc()
+    finally:
+        save_logs(work)
+        clear_up(work)
+    run.failure, run.transcript = world.printable(run.failure), world.transcript
+    run.operations, run.seconds = sorted(world.operations), time.monotonic() - began
+    return run
+
+
+def save_logs(work):
+    """Destroying a playground deletes those of its nodes."""
+    for site in "ab":
+        for node in range(1, 4):
+            if os.path.exists(log := f"{work}/{site}/node-{node}/log"):
+                shutil.copy(log, f"{work}/{site}-node-{node}.log")
+
+
+def play(parent, features, script, *arguments, keep=False):
+    """Runs explore() or repeat() in a new world below `parent`."""
+    work, run = tempfile.mkdtemp(prefix="claudefs-product.", dir=parent), None
+    os.chmod(work, 0o755)
+    try:
+        run = in_child(play_here, work, features, script, arguments, limit=4 * 3600)
+        return run
+    finally:
+        clear_up(work)
+        if keep and run and run.failure:
+            print(f"the logs are in {work}", flush=True)
+        else:
+            shutil.rmtree(work, ignore_errors=True)

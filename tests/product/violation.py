@@ -1,0 +1,33 @@
+"""A broken promise."""
+import os
+import time
+
+CONTENT, DELETION, ACCESS, SPACE, TRUTH = "content", "deletion", "access", "space", "truth"
+# Seconds. It ends the wait for something that never happens, and is no measure of speed.
+PATIENCE = int(os.environ.get("CLAUDEFS_TEST_PATIENCE", 240))
+
+
+class Violation(Exception):
+    """`kind` has no names or numbers: shrinking uses it to tell whether a shorter run fails in the same way."""
+
+    def __init__(self, promise, kind, detail):
+        super().__init__(f"{promise}: {kind}: {detail}")
+        self.signature = f"{promise}: {kind}"
+
+
+def require(condition, promise, kind, detail):
+    if not condition:
+        raise Violation(promise, kind, detail)
+
+
+def eventually(check, limit=PATIENCE):
+    """For what the manual promises only after a delay. Repeats the check until it raises no Violation."""
+    end, pause = time.monotonic() + limit, 0.2
+    while True:
+        try:
+            return check()
+        except Violation:
+            if time.monotonic() > end:
+                raise
+        time.sleep(pause)
+        pause = min(pause * 1.5, 5)

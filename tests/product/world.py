@@ -1,0 +1,214 @@
+"""The real clusters and mounts of one run, the model's volumes, and the transcript of all that changed them."""
+import contextlib
+import itertools
+import json
+import logging
+import os
+import re
+import shlex
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from lib import Playground, call, claudefs, clean_environment, noise, tail
+
+from product.model.users import ROOT
+from product.model.volume import Volume
+from product.violation import ACCESS, PATIENCE, TRUTH, require
+
+SHARDS, NODE_SIZE = 4, "256MiB"
+# Inline, in one chunk and in several. There are few contents, so that volumes share data and sizes coincide.
+SIZES, VARIANTS = (0, 100, 100, 3000, 40_000, 40_000, 40_000, 300_000, 1_300_000), 3
+QUOTA_ERROR = re.compile(r"quota.?exceeded", re.I)
+
+
+class Site(Playground):
+    def __init__(self, work, name, nodes, has_trash):
+        super().__init__(work, name, nodes, NODE_SIZE, trash_hours=24 * has_trash)
+        self.name, self.has_trash, self.variables = name, has_trash, {"CLAUDEFS_PLAYGROUND_SHARDS": str(SHARDS)}
+        self.broken = set()  # why `status` must not say healthy
+        self.strained = set()  # why it need not
+
+
+class World:
+    def __init__(self, work, features):
+        self.work, self.features = work, {feature.name: feature for feature in features}
+        self.sites = [Site(work, name, max(feature.nodes for feature in features), "trash" in self.features)
+                      for name in "ab"[:max(feature.sites for feature in features)]]
+        self.volumes = []
+        self.state = {}  # by feature
+        self.is_full = False
+        self.number = itertools.count(1).__next__
+        self.transcript, self.variables, self.is_recording = [], {work: "$W"}, True
+        self.operations = set()
+        self.environment = clean_environment(work) | {"PATH": f"{work}/bin:{os.environ['PATH']}"}
+
+    def start(self):
+        for name in ("bin", "data"):
+            os.mkdir(f"{self.work}/{name}")
+        try:  # other users may be unable to reach the build directory
+            os.link(os.path.realpath(claudefs()), f"{self.work}/bin/claudefs")
+        except OSError:
+            shutil.copy(claudefs(), f"{self.work}/bin/claudefs")
+        self.record("W=$(mktemp -d); chmod 755 $W; mkdir $W/data; umask 022")
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda site: site.up().wait_level(), self.sites))
+        for site in self.sites:
+            self.record(f"claudefs playground up --dir {site.directory} --mount {site.mount} --nodes {site.nodes} "
+                        f"--size {NODE_SIZE} --shards {SHARDS} --trash-hours {site.trash_hours} "
+                        f"--first-port {site.first_port}")
+
+    def run_hooks(self, name):
+        for feature in self.features.values():
+            for hook in feature.hooks[name]:
+                hook(self)
+
+    # The transcript
+
+    def printable(self, text):
+        for value, variable in self.variables.items():
+            text = text.replace(value, variable)
+        return text
+
+    def record(self, line):
+        if self.is_recording:
+            self.transcript.append(self.printable(line))
+        logging.info("%s%s", "" if self.is_recording else "    ", self.printable(line))
+
+    def name_output(self, variable, value, extraction=""):
+        """The last command has printed a value that differs in each run. Later lines use a variable for it."""
+        self.transcript[-1] = f"{variable}=$({self.transcript[-1]}{extraction and ' | ' + extraction})"
+        self.variables[value] = f"${{{variable}}}"
+
+    @contextlib.contextmanager
+    def recording(self, is_on):
+        before, self.is_recording = self.is_recording, is_on
+        try:
+            yield
+        finally:
+            self.is_recording = before
+
+    # Commands
+
+    def run(self, *argv, user=ROOT, variables=None):
+        identity = ["setpriv", f"--reuid={user.uid}", f"--regid={user.gid}",
+                    "--groups=" + ",".join(map(str, user.groups)) if user.groups else "--clear-groups"]
+        argv = identity * (user != ROOT) + [str(word) for word in argv]
+        self.record(shlex.join([*(f"{name}={value}" for name, value in (variables or {}).items()), *argv]))
+        done = call(argv, 2 * PATIENCE, cwd=self.work, env=self.environment | (variables or {}))
+        if done.code and self.is_recording:
+            self.transcript[-1] += f"  # exit status {done.code}"
+        return done
+
+    def must(self, *argv, **more):
+        return succeeded(self.run(*argv, **more))
+
+    def attempt(self, site, operation, *arguments, user=ROOT, variables=None):
+        """Runs an operation of the table. Without a site, it has no cluster file, and goes through a mount."""
+        self.operations.add(operation)
+        cluster = ["--cluster", site.cluster_file] if site else []
+        return self.run("claudefs", *operation.split(), *arguments, *cluster, user=user, variables=variables)
+
+    def admin(self, site, operation, *arguments, **more):
+        """The same for one that must succeed. Returns its output, parsed if it is given --json."""
+        output = succeeded(self.attempt(site, operation, *arguments, **more)).out
+        return json.loads(output) if "--json" in arguments else output
+
+    def ask(self, site, operation, *arguments, **more):
+        """The same for one that changes nothing. The transcript omits it."""
+        with self.recording(False):
+            return self.admin(site, operation, *arguments, "--json", **more)
+
+    def refused(self, site, operation, *arguments, **more):
+        done = self.attempt(site, operation, *arguments, **more)
+        require(done.code != 0, ACCESS, f"`{operation}` is not refused", shlex.join(done.argv))
+        require(done.err.strip() or done.out.strip(), TRUTH, f"`{operation}` fails silently", shlex.join(done.argv))
+
+    def judge(self, volume, what, error, is_permitted):
+        """Returns whether the call took effect. Under a limit, any call may find the rest reserved by another mount."""
+        require(error or is_permitted, ACCESS, f"{what} succeeds without the right", self.transcript[-1])
+        is_excused = error and volume.is_limited and QUOTA_ERROR.search(error)
+        require(not error or not is_permitted or is_excused, TRUTH, f"{what} fails without a cause", error)
+        return not error
+
+    def call(self, volume, user, is_permitted, *argv):
+        """Runs a program on files, and judges its outcome."""
+        done = self.run(*argv, user=user)
+        return self.judge(volume, argv[0], done.code and (done.err.strip() or f"exit status {done.code}"), is_permitted)
+
+    def pick_data(self, pick):
+        """Returns a local file and its content."""
+        size, variant = pick(SIZES), pick(range(VARIANTS))
+        path, data = Path(self.work, "data", f"{size}-{variant}"), noise((size, variant), size)
+        if not path.exists():
+            path.write_bytes(data)
+            self.record(f"head -c {size} /dev/urandom > {path}")
+        return str(path), data
+
+    # Volumes and mounts
+
+    def mount(self, volume, *options):
+        where = f"{self.work}/{volume.name}-{volume.site.name}{self.number()}"
+        self.must("mkdir", where)
+        self.must("claudefs", "mount", f"{volume.site.address(1)}/{volume.name}", where, "--metrics=off",
+                  f"--cluster={volume.site.cluster_file}", f"--log-file={where}.log", f"--pid-file={where}.pid",
+                  *options)
+        return where
+
+    @contextlib.contextmanager
+    def fresh_mount(self, volume):
+        """It has nothing in its caches, and knows the present limits and policies."""
+        where = self.mount(volume)
+        yield where
+        self.must("claudefs", "umount", where)
+
+    def add_volume(self, volume):
+        """Mounts a volume that the product has."""
+        volume.mounts = [self.mount(volume) for _ in range(1 + ("second_mount" in self.features))]
+        self.volumes.append(volume)
+        return volume
+
+    def create_volume(self, name, *policies):
+        policies += tuple(policy for feature in self.features.values() for policy in feature.policies)
+        self.admin(self.sites[0], "volume create", name, *policies, "--yes")
+        volume = self.add_volume(Volume(name, self.sites[0], dict(policy.split("=") for policy in policies)))
+        self.must("chmod", "777", volume.at(""))
+        return volume
+
+    def delete_volume(self, volume):
+        for where in volume.mounts:
+            self.must("claudefs", "umount", where)
+        self.admin(volume.site, "volume delete", volume.name, "--purge", "--yes")
+        self.volumes.remove(volume)
+
+    def pick_volume(self, pick, condition=lambda volume: True):
+        """Mostly the first, so that features meet in it, and mostly at the site that wrote last."""
+        labels = {volume.label: volume for volume in self.volumes if not volume.is_frozen and condition(volume)}
+        weights = {label: (4 if volume.name == "one" else 1) * (1 if volume.twin and volume.twin.is_ahead else 5)
+                   for label, volume in labels.items()}
+        volume = labels[pick(label for label, weight in weights.items() for _ in range(weight))]
+        if volume.twin:
+            self.settle(volume.twin)
+            volume.is_ahead = True
+        return volume
+
+    def commit(self, volume):
+        self.must("sync", *volume.mounts)
+
+    def settle(self, volume):
+        """Until the other site has this one's changes."""
+        if volume.is_ahead and not volume.is_paused:
+            with self.recording(True):
+                self.commit(volume)
+                done = self.attempt(volume.site, "site status", "--volume", volume.name, "--wait",
+                                    "--timeout", PATIENCE)
+            require(done.code == 0, TRUTH, "replication is stuck", done.out + done.err)
+            volume.is_ahead = False
+
+
+def succeeded(done):
+    words = itertools.dropwhile(lambda word: word == "setpriv" or word.startswith("--"), done.argv)
+    name = " ".join(itertools.islice(itertools.takewhile(str.isalnum, words), 3))
+    require(done.code == 0, TRUTH, f"`{name}` fails without a cause",
+            f"{shlex.join(done.argv)}: exit status {done.code}: {tail(done.err, 800)}{tail(done.out, 800)}")
+    return done
