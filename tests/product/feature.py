@@ -21,13 +21,18 @@ class Pick:
     A recorded choice that is no longer a candidate makes the action inapplicable, so any subset of a run is valid.
     """
 
-    def __init__(self, random=None, recorded=()):
-        self.random, self.recorded, self.made = random, list(recorded), []
+    def __init__(self, random=None, recent=(), recorded=()):
+        self.random, self.recent, self.recorded, self.made = random, recent, list(recorded), []
+
+    def draw(self, candidates):
+        """Often what a recent step chose, so that features meet at one file."""
+        again = [each for each in candidates if each in self.recent]
+        return self.random.choice(again if again and self.random.random() < 0.4 else candidates)
 
     def __call__(self, candidates):
         candidates = list(candidates)
         assume(candidates and (self.random or self.recorded))
-        choice = self.random.choice(candidates) if self.random else self.recorded.pop(0)
+        choice = self.draw(candidates) if self.random else self.recorded.pop(0)
         assume(choice in candidates)
         self.made.append(choice)
         return choice

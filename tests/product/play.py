@@ -47,6 +47,8 @@ def take_step(world, run, action, pick):
     except Inapplicable:
         run.steps.pop()
         return False
+    if not action.name.startswith("files."):
+        promises.check_last_volume(world)
     return True
 
 
@@ -69,7 +71,8 @@ def explore(world, run, seed, phases, length):
         take_step(world, run, draw.choice(opening), Pick(draw))
     for _ in range(phases):
         for _ in range(length):
-            any(take_step(world, run, draw.choices(actions, weights)[0], Pick(draw)) for _ in range(200))
+            recent = [choice for _, choices in run.steps[-5:] for choice in choices if isinstance(choice, str)]
+            any(take_step(world, run, draw.choices(actions, weights)[0], Pick(draw, recent)) for _ in range(200))
         check(world, run)
     finish(world, run)
 

@@ -5,6 +5,7 @@ import time
 CONTENT, DELETION, ACCESS, SPACE, TRUTH = "content", "deletion", "access", "space", "truth"
 # Seconds. It ends the wait for something that never happens, and is no measure of speed.
 PATIENCE = int(os.environ.get("CLAUDEFS_TEST_PATIENCE", 240))
+known = set()  # signatures that are passed over, to search behind a fault that most seeds find
 
 
 class Violation(Exception):
@@ -16,7 +17,7 @@ class Violation(Exception):
 
 
 def require(condition, promise, kind, detail):
-    if not condition:
+    if not condition and f"{promise}: {kind}" not in known:
         raise Violation(promise, kind, detail)
 
 

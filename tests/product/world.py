@@ -35,7 +35,7 @@ class World:
         self.work, self.features = work, {feature.name: feature for feature in features}
         self.sites = [Site(work, name, max(feature.nodes for feature in features), "trash" in self.features)
                       for name in "ab"[:max(feature.sites for feature in features)]]
-        self.volumes = []
+        self.volumes, self.last_volume = [], None
         self.state = {}  # by feature
         self.is_full = False
         self.number = itertools.count(1).__next__
@@ -186,7 +186,7 @@ class World:
         labels = {volume.label: volume for volume in self.volumes if not volume.is_frozen and condition(volume)}
         weights = {label: (4 if volume.name == "one" else 1) * (1 if volume.twin and volume.twin.is_ahead else 5)
                    for label, volume in labels.items()}
-        volume = labels[pick(label for label, weight in weights.items() for _ in range(weight))]
+        volume = self.last_volume = labels[pick(label for label, weight in weights.items() for _ in range(weight))]
         if volume.twin:
             self.settle(volume.twin)
             volume.is_ahead = True

@@ -29,7 +29,8 @@ def mount(world, volume, file, where):
 def enrol(world, pick):
     """It can do no more than its users may, and nothing in other volumes."""
     volume = world.pick_volume(pick)
-    first, (options, is_read_only, last) = pick_rights(pick, volume)[0], pick_rights(pick, volume)
+    first, is_read_only, last = pick_rights(pick, volume)
+    options, is_read_only, last = pick_rights(pick, volume) if pick(range(5)) == 0 else (first, is_read_only, last)
     site, name = volume.site, f"client{world.number()}"
     file, where = f"{world.work}/{name}.toml", f"{world.work}/{name}"
     world.must("claudefs", "enroll", site.address(1), "--token", create_token(world, site, name, first), "--out", file)

@@ -165,7 +165,7 @@ def unlink(world, pick):
         volume.remove(path)
 
 
-@feature.action(2, when_full=True)
+@feature.action(3, when_full=True)
 def remove_tree(world, pick):
     """Sometimes its name is used again at once."""
     volume, root, at = place(world, pick)

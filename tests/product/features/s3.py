@@ -40,7 +40,7 @@ def configure(world, volume, bucket, method, setting, body="", user=ROOT):
 @feature.action(8)
 def add_bucket(world, pick):
     volume = world.pick_volume(pick, lambda each: len(each.buckets) < 2 and not each.is_paused)
-    path = pick(["", *(path for path in volume.root.paths(DIRECTORY) for _ in range(3 - len(parts(path))))])
+    path = pick(["", "", *(path for path in volume.root.paths(DIRECTORY) for _ in range(3 - len(parts(path))))])
     assume(not any(is_within(path, other) or is_within(other, path) for other in volume.buckets))
     assume(all(node.history is None for node in volume.root.find(path).nodes()))
     world.settle(volume)
@@ -189,15 +189,16 @@ def check_object(s3, bucket, top, user, key):
         require(not reply.error, CONTENT, "S3 denies a granted read", reply.error)
         require(reply.body == node.data, CONTENT, "S3 serves the wrong content",
                 f"{reply.command}: {digest(reply.body)}, not {digest(node.data)}")
-    forbidden = []
+    forbidden = {}
     if not reader and not (node.may_be_public and node.mode & 4 and not bucket.says("Deny", user, "GetObject", key)):
-        forbidden += [reply, s3.send(user, "GET", path, {"versionId": "null"})]
-    if not bucket.writer(top, user, key) and not node.protection:
-        forbidden += [s3.send(user, "PUT", path)]
-    if not bucket.writer(top, user, key, "DeleteObject") and not node.protection:
-        forbidden.append(s3.send(user, "DELETE", path))
-    for each in forbidden:
-        require(each.error, ACCESS, "S3 allows too much", each.command)
+        forbidden |= {"a GET": reply, "a GET by version": s3.send(user, "GET", path, {"versionId": "null"})}
+    is_fixed = not (node.protection and bucket.is_versioned)  # a locked version can be superseded
+    if is_fixed and not bucket.writer(top, user, key):
+        forbidden["a PUT"] = s3.send(user, "PUT", path)
+    if is_fixed and not bucket.writer(top, user, key, "DeleteObject"):
+        forbidden["a DELETE"] = s3.send(user, "DELETE", path)
+    for what, each in forbidden.items():
+        require(each.error, ACCESS, f"S3 allows {what}", each.command)
 
 
 def check_bucket(s3, volume, bucket, top, user):

@@ -3,6 +3,7 @@ from product.child import in_child
 from product.feature import Feature, assume
 from product.features.s3 import adopt_directories, assume_changeable, client, configure, delete_in_model, pick_bucket
 from product.model.tree import FILE
+from product.model.users import PEOPLE, USERS
 from product.observe import read_tree
 from product.violation import TRUTH, eventually, require
 
@@ -17,13 +18,16 @@ RULES = ("<LifecycleConfiguration><Rule><Status>Enabled</Status><Prefix>{}</Pref
 @feature.action(4, when_full=True)
 def expire(world, pick):
     volume, bucket, top = pick_bucket(world, pick)
-    prefix = pick(("d/", "e/", "x", "f", "g"))
+    prefix = pick(("d/", "d/", "e/", "e/", "x", "f"))
     keys = [key for key in top.paths(FILE) if key.startswith(prefix) and not top.find(key).protection]
     assume(keys and not (bucket.is_versioned and (world.is_full or volume.is_limited)))
     for key in keys:
         assume_changeable(volume, bucket, top, key)
         assume(volume.root.links(top.find(key)) == 1)
-    configure(world, volume, bucket, "PUT", "lifecycle", RULES.format(prefix))
+    owners = [user.without_groups() for user in PEOPLE if user.uid == top.uid]
+    author = USERS[pick(["root", *(user.name for user in owners * 3 if all(
+        key in top.listable(user) and top.may_change_name(user, key) for key in keys))])]
+    configure(world, volume, bucket, "PUT", "lifecycle", RULES.format(prefix), author)
 
     def check_expired():
         left = set(keys) & set(in_child(read_tree, volume.at(bucket.path), False))

@@ -45,7 +45,7 @@ def set_policy(world, pick):
     bucket.policy, bucket.author, bucket.bound_to = statements, author, top.identity
 
 
-@feature.action(1.5, when_full=True)
+@feature.action(1, when_full=True)
 def withdraw(world, pick):
     volume, bucket, _ = pick_bucket(world, pick)
     assume(bucket.bound_to)

@@ -55,3 +55,4 @@ def copy_tree(world, pick):
     if option != "--dry-run":
         volume.root.put(target, root.find(target))
         volume.rewrite(target)
+    world.last_volume = volume

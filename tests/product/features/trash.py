@@ -14,7 +14,9 @@ def entries_to_restore(world, volume, path):
     entries = sorted((entry for entry in volume.trash if is_within(entry.path, path)), key=lambda entry: entry.path)
     with world.recording(False):
         listed = [row["path"][1:] for row in listed_trash(world, volume) if is_within(row["path"][1:], path)]
-    assume(all(entry.is_certain for entry in entries) and len(listed) <= len(entries))
+    entries = [entry for entry in entries if entry.is_certain or entry.path in listed]
+    assume(entries and all(entry.is_certain for entry in entries) and len(listed) <= len(entries))
+    assume(entries[0].path == path)
     if not any(entry.node.is_directory for entry in entries):
         entries = [entry for entry in entries if entry.path == path][-1:]  # the newest
     directories = {entry.path: entry.node for entry in entries} | {parent(path): volume.root.find(parent(path))}
@@ -31,7 +33,7 @@ def may_restore(volume, user, entries):
         entry.node.uid == user.uid and (user.is_in(entry.node.gid) or not entry.node.is_directory) for entry in entries)
 
 
-@feature.action(9)
+@feature.action(14)
 def restore(world, pick):
     volume, how = world.pick_volume(pick, lambda each: each.trash), pick_spelling(world, pick)
     path = pick(entry.path for entry in volume.trash for _ in range(1 + 3 * entry.node.is_directory)
@@ -53,7 +55,7 @@ def restore(world, pick):
         volume.root.put(entry.path, node)
 
 
-@feature.action(1)
+@feature.action(0.4)
 def restore_foreign(world, pick):
     volume = world.pick_volume(pick, lambda each: each.trash and not each.has_unknown_charges)
     path, user = pick(entry.path for entry in volume.trash), USERS[pick(user.name for user in PEOPLE)]

@@ -26,4 +26,4 @@ USERS = {user.name: user for user in (ROOT, *PEOPLE)}
 def pick_user(pick, is_permitted=lambda user: True):
     """Anybody, but mostly a person who is permitted."""
     permitted = [user.name for user in PEOPLE if is_permitted(user)] or ["root"]
-    return USERS[pick([*USERS, *permitted * (12 // len(permitted))])]
+    return USERS[pick([*USERS, "root", "root", *permitted * (12 // len(permitted))])]

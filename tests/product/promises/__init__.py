@@ -2,6 +2,12 @@
 from product.promises import access, content, deletion, space, truth
 
 
+def check_last_volume(world):
+    """A cheap check after a step, before later ones hide what it did."""
+    if world.last_volume in world.volumes:
+        content.compare(world.last_volume.at(""), world.last_volume.root, "a mount")
+
+
 def check_all(world):
     for volume in world.volumes:
         world.settle(volume)
