@@ -15,7 +15,7 @@ from product.play import explore, isolate, play, repeat  # noqa: E402
 
 SCENARIO = {"area": "admin", "limit": 3600, "gate": ["coverage", "mounts", "gateways"]}
 SEEDS = {"mounts": ["acls", "aliases", "clones", "quotas", "second_mount", "snapshots", "trash"],
-         "gateways": ["nfs", "s3_lifecycle", "s3_policies", "s3_versions", "sites", "snapshots", "sync"]}
+         "gateways": ["nfs", "s3_policies", "s3_versions", "sites", "snapshots", "sync"]}
 
 
 def check_coverage():

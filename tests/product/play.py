@@ -65,14 +65,16 @@ def finish(world, run):
 def explore(world, run, seed, phases, length):
     draw = random.Random(seed)
     actions = [action for feature in world.features.values() for action in feature.actions]
-    weights = [action.weight * draw.choice((0.3, 1, 1, 3)) for action in actions]
+    weights = [action.weight * draw.choice((0.5, 1, 1, 2)) for action in actions]
     opening = [action for action in actions if action.name in ("files.mkdir", "files.write")]
     for _ in range(OPENING):
         take_step(world, run, draw.choice(opening), Pick(draw))
     for _ in range(phases):
         for _ in range(length):
             recent = [choice for _, choices in run.steps[-5:] for choice in choices if isinstance(choice, str)]
-            any(take_step(world, run, draw.choices(actions, weights)[0], Pick(draw, recent)) for _ in range(200))
+            # Several attempts at each, or an action with many assumptions would hardly ever run.
+            attempts = (action for action in draw.choices(actions, weights, k=100) for _ in range(10))
+            any(take_step(world, run, action, Pick(draw, recent)) for action in attempts)
         check(world, run)
     finish(world, run)
 

@@ -184,7 +184,7 @@ class World:
     def pick_volume(self, pick, condition=lambda volume: True):
         """Mostly the first, so that features meet in it, and mostly at the site that wrote last."""
         labels = {volume.label: volume for volume in self.volumes if not volume.is_frozen and condition(volume)}
-        weights = {label: (4 if volume.name == "one" else 1) * (1 if volume.twin and volume.twin.is_ahead else 5)
+        weights = {label: (4 if volume.name == "one" else 1) * (1 if volume.twin and volume.twin.is_ahead else 12)
                    for label, volume in labels.items()}
         volume = self.last_volume = labels[pick(label for label, weight in weights.items() for _ in range(weight))]
         if volume.twin:

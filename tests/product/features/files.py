@@ -32,14 +32,20 @@ def may_store(root, user, path):
     return root.may_write(user, path) if root.find(path) else root.may_change_name(user, path)
 
 
+def content_after_failure(world, volume, path):
+    with world.fresh_mount(volume) as fresh:
+        stored = in_child(read_file, f"{fresh}/{path}")
+        for mount in volume.mounts:
+            require(in_child(read_file, f"{mount}/{path}") == stored, CONTENT, "mounts differ after a failed write",
+                    f"{mount}/{path} and {fresh}/{path}")
+    return stored
+
+
 def store(world, volume, user, is_permitted, path, data, *argv):
     """Runs a program that gives a file this content. At a quota, it may get only part of the way."""
     node = volume.root.find(path)
     if not world.call(volume, user, is_permitted, *argv):
-        seen = in_child(read_file, volume.at(path)) if is_permitted else None
-        if seen is None or node and seen == node.data:
-            if node and is_permitted:
-                node.mtime = None
+        if not is_permitted or (seen := content_after_failure(world, volume, path)) is None:
             return
         old = node.data if node else b""
         require(all(byte in (*data[at:at + 1], *old[at:at + 1]) for at, byte in enumerate(seen)), CONTENT,
@@ -156,7 +162,7 @@ def symlink(world, pick):
         root.create(user, path, SYMLINK).write(b"/nowhere")
 
 
-@feature.action(3, when_full=True)
+@feature.action(2.5, when_full=True)
 def unlink(world, pick):
     volume, root, at = place(world, pick)
     path = pick(root.paths(FILE, SYMLINK))
@@ -165,7 +171,7 @@ def unlink(world, pick):
         volume.remove(path)
 
 
-@feature.action(3, when_full=True)
+@feature.action(2, when_full=True)
 def remove_tree(world, pick):
     """Sometimes its name is used again at once."""
     volume, root, at = place(world, pick)

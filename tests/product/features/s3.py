@@ -37,26 +37,44 @@ def configure(world, volume, bucket, method, setting, body="", user=ROOT):
         client(world, replica).must(user, method, bucket.name, {setting: ""}, body.encode())
 
 
+def check_not_served(world, volume, bucket):
+    for replica in (each for each in volume.replicas if not bucket.directory(each)):
+        reply = client(world, replica).send(ROOT, "GET", bucket.name)
+        require(reply.error, ACCESS, "a bucket's settings pass to another directory", reply.command)
+
+
+def remove(world, volume, bucket):
+    check_not_served(world, volume, bucket)
+    for replica in volume.replicas:
+        world.admin(replica.site, "s3 bucket remove", bucket.name)
+        reply = client(world, replica).send(ROOT, "GET", bucket.name)
+        require(reply.error, ACCESS, "a removed bucket is served", reply.command)
+    del volume.buckets[bucket.path]
+
+
 @feature.action(8)
 def add_bucket(world, pick):
-    volume = world.pick_volume(pick, lambda each: len(each.buckets) < 2 and not each.is_paused)
-    path = pick(["", "", *(path for path in volume.root.paths(DIRECTORY) for _ in range(3 - len(parts(path))))])
-    assume(not any(is_within(path, other) or is_within(other, path) for other in volume.buckets))
+    """First it removes those that have lost their directory."""
+    volume = world.pick_volume(pick, lambda each: not each.is_paused)
+    working = [path for path, bucket in volume.buckets.items() if bucket.directory(volume)]
+    path = pick(["", *(path for path in volume.root.paths(DIRECTORY) for _ in range(3 - len(parts(path))))])
+    assume(not any(is_within(path, other) or is_within(other, path) for other in working) and len(working) < 2)
     assume(all(node.history is None for node in volume.root.find(path).nodes()))
+    assume(volume.name == "one" or world.volumes[0].buckets)
     world.settle(volume)
+    for lost in [bucket for bucket in volume.buckets.values() if bucket.path not in working]:
+        remove(world, volume, lost)
     volume.buckets[path] = bucket = Bucket(f"bucket{world.number()}", path)
     for replica in volume.replicas:
         world.admin(replica.site, "s3 bucket add", bucket.name, join(volume.name, path))
 
 
-@feature.action(0.5, when_full=True)
+@feature.action(0.3, when_full=True)
 def remove_bucket(world, pick):
     volume = world.pick_volume(pick, lambda each: each.buckets and not each.is_paused)
-    bucket = volume.buckets.pop(pick(volume.buckets))
-    for replica in volume.replicas:
-        world.admin(replica.site, "s3 bucket remove", bucket.name)
-        reply = client(world, replica).send(ROOT, "GET", bucket.name)
-        require(reply.error, ACCESS, "a removed bucket is served", reply.command)
+    bucket = volume.buckets[pick(volume.buckets)]
+    world.settle(volume)
+    remove(world, volume, bucket)
 
 
 def supersede(bucket, top, key):
@@ -227,8 +245,7 @@ def check(world):
                 for user in CALLERS:
                     check_bucket(s3, volume, bucket, top, user)
             else:
-                reply = s3.send(ROOT, "GET", bucket.name)
-                require(reply.error, ACCESS, "a bucket's settings pass to another directory", reply.command)
+                check_not_served(world, volume, bucket)
     for site in world.sites:
         listed = {row["name"] for row in world.ask(site, "s3 bucket list")}
         expected = {bucket.name for each in world.volumes if each.site is site for bucket in each.buckets.values()}

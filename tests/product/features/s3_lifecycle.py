@@ -5,7 +5,7 @@ from product.features.s3 import adopt_directories, assume_changeable, client, co
 from product.model.tree import FILE
 from product.model.users import PEOPLE, USERS
 from product.observe import read_tree
-from product.violation import TRUTH, eventually, require
+from product.violation import PATIENCE, TRUTH, eventually, require
 
 feature = Feature(__name__, needs=("s3",))
 RULES = ("<LifecycleConfiguration><Rule><Status>Enabled</Status><Prefix>{}</Prefix>"
@@ -15,9 +15,11 @@ RULES = ("<LifecycleConfiguration><Rule><Status>Enabled</Status><Prefix>{}</Pref
          "</LifecycleConfiguration>")
 
 
-@feature.action(4, when_full=True)
+@feature.action(2, when_full=True)
 def expire(world, pick):
+    """It takes a minute, so once in a run, and again on a full cluster."""
     volume, bucket, top = pick_bucket(world, pick)
+    assume(world.state.get(feature.name, 0) < 1 + world.is_full)
     prefix = pick(("d/", "d/", "e/", "e/", "x", "f"))
     keys = [key for key in top.paths(FILE) if key.startswith(prefix) and not top.find(key).protection]
     assume(keys and not (bucket.is_versioned and (world.is_full or volume.is_limited)))
@@ -33,11 +35,11 @@ def expire(world, pick):
         left = set(keys) & set(in_child(read_tree, volume.at(bucket.path), False))
         require(not left, TRUTH, "a lifecycle rule does not run", f"{bucket.name} still has {sorted(left)}")
 
-    # A gateway looks for due rules as often as it looks for idle uploads.
-    sweeper = client(world, volume).serve("sweeper", "--upload-days", "1s")
-    eventually(check_expired)
+    sweeper = client(world, volume).serve("sweeper")  # a gateway first applies the rules a minute after its start
+    eventually(check_expired, 60 + PATIENCE)
     sweeper.stop()
-    world.record("sleep 5; kill $!")
+    world.state[feature.name] = world.state.get(feature.name, 0) + 1
+    world.record("sleep 70; kill $!")
     configure(world, volume, bucket, "DELETE", "lifecycle")
     for key in keys:
         delete_in_model(volume, bucket, key)

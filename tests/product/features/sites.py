@@ -59,7 +59,7 @@ def resume(world, pick):
     resume_pair(world, world.pick_volume(pick, lambda each: each.is_paused))
 
 
-@feature.action(1.5)
+@feature.action(0.7)
 def conflict(world, pick):
     """Both sites write a file. The later version stays, and the earlier is kept until the conflict is resolved."""
     volume = world.pick_volume(pick, lambda each: each.twin and not each.is_paused and not each.limits)
