@@ -57,8 +57,10 @@ class Client:
     def create_key(self, user, *options):
         """The users have no accounts, so a key has only the primary group."""
         key = self.world.admin(self.site, "s3 key create", "--user", f"{user.uid}:{user.gid}", *options, "--json")
-        self.world.name_output(f"KEY{self.world.number()}", "{access_key}:{secret_key}".format(**key),
+        name = f"KEY{self.world.number()}"
+        self.world.name_output(name, "{access_key}:{secret_key}".format(**key),
                                """jq -r '.access_key + ":" + .secret_key'""")
+        self.world.variables |= {key["access_key"]: f"${{{name}%:*}}", key["secret_key"]: f"${{{name}#*:}}"}
         return key
 
     def send(self, user, method, path, query=None, body=b"", source=None, headers=None, key=None):

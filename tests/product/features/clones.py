@@ -23,9 +23,10 @@ def clone(world, pick):
 @feature.action(0.7)
 def delete(world, pick):
     volume = world.pick_volume(pick, lambda each: each.name != "one" and not each.twin and not each.buckets)
+    is_held = any(snapshot.is_held for snapshot in volume.snapshots.values())
+    assume(is_held or "retention" not in volume.policies)
     if volume.root.entries:
         world.refused(volume.site, "volume delete", volume.name, "--yes")
-    if any(snapshot.is_held for snapshot in volume.snapshots.values()) or "retention" in volume.policies:
-        assume(any(snapshot.is_held for snapshot in volume.snapshots.values()))
+    if is_held:
         return world.refused(volume.site, "volume delete", volume.name, "--purge", "--yes")
     world.delete_volume(volume)

@@ -28,7 +28,7 @@ def fill(world, pick):
         volume.doubt_trash()
 
 
-@feature.action(2, when_full=True)
+@feature.action(1, when_full=True)
 def free(world, pick):
     assume(world.is_full)
     site = world.state[feature.name]
