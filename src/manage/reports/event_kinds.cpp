@@ -26,7 +26,8 @@ constexpr std::string_view kEventKinds[] = {
     "object_lost", "outage",
     "rack_risk", "rdma_fallback", "rdma_off", "replay_conflict", "replicas_moving",
     "secret_replacement", "site_conflicts", "site_lag", "site_point_space", "site_recovery_point",
-    "snapshot_schedule", "store_failing", "store_taken_over", "strip_index_check", "strips_missing",
+    "snapshot_schedule", "soft_quota", "store_failing", "store_taken_over", "strip_index_check",
+    "strips_missing",
     "tenant_quota", "tenant_snapshots", "test", "tls_optional"};
 // clang-format on
 
