@@ -23,7 +23,7 @@ constexpr std::string_view kEventKinds[] = {
     "nfs_unreserved_ports", "no_quorum", "node_awaited", "node_behind", "node_blocked", "node_cannot_rejoin",
     "node_checking", "node_down", "node_joined", "node_keys", "node_locked", "node_maintenance",
     "node_removed", "node_restarted", "node_up", "node_upgraded",
-    "object_lost", "outage",
+    "object_lost", "outage", "over_soft_limits",
     "rack_risk", "rdma_fallback", "rdma_off", "replay_conflict", "replicas_moving",
     "secret_replacement", "site_conflicts", "site_lag", "site_point_space", "site_recovery_point",
     "snapshot_schedule", "soft_quota", "store_failing", "store_taken_over", "strip_index_check",
