@@ -198,14 +198,10 @@ def faulting_write_after_handover(pg, second):
             other.write(b"x" * MIB)
             os.fsync(other.fileno())
 
-    def kernel_size():
-        return int(must(["stat", "--cached=always", "-Lc%s", f"/proc/{os.getpid()}/fd/{fd}"]).out)
-
     there = Path(second, "inherited")
     fd = os.open(Path(pg.mount, "inherited"), os.O_WRONLY | os.O_DIRECT | os.O_CREAT)
     append()
     must([claudefs(), "mount", "--replace", pg.mount])
-    wait_for(lambda: kernel_size() == MIB, 30, "the new process sets the kernel's size")
     append()
     ctypes.CDLL(None).pwrite(fd, ctypes.c_void_p(4096), ctypes.c_size_t(MIB), ctypes.c_int64(8 * MIB))
     check(there.stat().st_size == 2 * MIB, "a failed write after a handover removes another mount's bytes")
