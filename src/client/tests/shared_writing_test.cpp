@@ -38,6 +38,7 @@ class LockingKernel final : public FakeKernel {
     co_return done;
   }
   void set_paused(bool is_paused) { locked_ = is_paused; }
+  bool has_dirty_pages() const { return std::ranges::any_of(pages_ | std::views::values, &Page::is_dirty); }
   // Within one page of the file.
   Task<Result<void>> store_in_map(Opened file, u64 offset, std::string text) {
     const u64 begin = offset / kPage * kPage;
@@ -259,9 +260,13 @@ class MappedPagesTest : public SharedWritingTest {
   // Leaves out the first three bytes of each page.
   void map_and_store(LockingKernel& kernel, const Opened& file, u64 from, u64 to, char with = 'm') {
     ASSERT_TRUE(cluster.run(b, b.fs->get_attributes(files[1].inode.id)));  // so nobody has the write lease
+    ASSERT_TRUE(
+        sim::run(cluster.world, kernel.client.node, kernel.cache.after_lock(file.inode.id, file.handle)));
     for (u64 page = from; page < to; ++page)
       ASSERT_TRUE(
           cluster.run(kernel.client, kernel.store_in_map(file, page * 4096 + 3, std::string(4093, with))));
+    cluster.world.run_for(50ms);
+    ASSERT_TRUE(kernel.has_dirty_pages()) << "stale ones would be written back without a recall";
   }
   runtime::Duration time_of_write(const std::string& text) {
     const runtime::Instant began = b.node.now();
@@ -279,6 +284,22 @@ TEST_F(MappedPagesTest, earlier_stores_of_another_client_do_not_undo_a_write) {
     time_of_write(text);
     EXPECT_EQ(content(0).substr(0, 4), text + with);
     EXPECT_EQ(std::ranges::count(content(1), with), kPages * 4093);
+  }
+}
+
+// The truncation's own recall starts their writeback.
+TEST_F(MappedPagesTest, earlier_stores_of_another_client_do_not_undo_a_truncation) {
+  const InodeId inode = files[0].inode.id;
+  for (int round = 0; round < 4; ++round) {
+    ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(inode, {.size = kPages * 4096})));
+    if (round % 2 == 1) {  // then client a writes without the lease
+      ASSERT_TRUE(cluster.run(a, a.fs->write(files[0].handle, 0, Buffer::copy_of("a"))));
+      ASSERT_TRUE(cluster.run(b, b.fs->write(files[1].handle, 0, Buffer::copy_of("b"))));
+    }
+    map_and_store(kernels[0], files[0], 0, kPages);
+    ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(inode, {.size = 1})));
+    cluster.world.run_for(20s);
+    EXPECT_EQ(cluster.run(b, b.fs->get_attributes(inode))->size, 1u) << round;
   }
 }
 

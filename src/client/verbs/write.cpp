@@ -70,6 +70,21 @@ Task<Result<Turn>> take_turn(State* state, FilePtr file, WriteNeeds needs) {
   }
 }
 
+// For a write that must not grow the file. A size without a lease may precede a truncation that has already
+// recalled this client; a request for the write lease comes after that.
+Task<Result<Turn>> take_turn_with_size(State* state, FilePtr file, WriteNeeds needs) {
+  Turn turn = co_await take_turn(state, file, needs);
+  if (turn.use.is_held() || needs.if_shared == WriteLeases::IfShared::acquire) co_return std::move(turn);
+  co_await state->reader.ensure_current(file);
+  const Inode* const leased = state->leases.attributes(file->id());
+  if (leased != nullptr && !state->leases.is_leaving(file->id())) {
+    file->learn(*leased);
+    co_return std::move(turn);
+  }
+  needs.if_shared = WriteLeases::IfShared::acquire;
+  co_return co_await take_turn(state, file, needs).result();
+}
+
 Task<Result<void>> drop_capability(FileSystem& fs, InodeId file, Caller caller) {
   if (CFS_MUTANT(write_keeps_capability)) co_return Result<void>();
   const std::string name(meta::kCapability);
@@ -198,7 +213,7 @@ Task<Result<bool>> CacheAccess::write_back(CachedWrite write) {
   Turn turn;
   std::optional<Buffer> merged;
   do {
-    turn = co_await take_turn(&state, file, needs);
+    turn = co_await (write.base ? take_turn_with_size : take_turn)(&state, file, needs);
     merged.reset();
     const bool is_all_changed = runs.size() == 1 && runs.front().data.size() == write.data.size();
     // If the file cannot be read, the runs will do.
@@ -207,7 +222,7 @@ Task<Result<bool>> CacheAccess::write_back(CachedWrite write) {
   } while (turn.use.has_ended());
   if (state.files.divert_stale_pages(*file, write.offset, write.data)) co_return true;
   if (write.is_current && (!turn.may_buffer || !write.is_current())) co_return false;
-  if (is_mapped && turn.use.is_held()) crop_to_file(write, state.files.visible(*file).size);
+  if (is_mapped) crop_to_file(write, state.files.visible(*file).size);
   if (write.data.empty()) co_return true;
   co_await check_write(state, write.handle, {write.offset, write.data.size()}, false);
 
