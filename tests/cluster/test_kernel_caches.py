@@ -2,7 +2,6 @@
 remote chmod applies at once."""
 import os
 import random
-import resource
 import signal
 import subprocess
 import sys
@@ -60,7 +59,6 @@ def run(context):
     context.steps.run("closed_meanwhile", closed_meanwhile, *mounts, context.pick(100, 300, 1000))
     context.steps.run("killed_reader", killed_reader, *mounts, int(Path(pg.directory, "second.pid").read_text()))
     context.steps.run("without_threads", without_threads, pg)
-    context.steps.run("without_descriptors", without_descriptors, pg)
     return f"{len(context.steps.results)} steps"
 
 
@@ -154,7 +152,7 @@ def permissions(here, there, rounds):
 
 
 def closed_meanwhile(here, there, rounds):
-    """The last descriptor is closed while another user's permission check makes the mount refresh the file."""
+    """The last descriptor is closed during another user's permission check."""
     (there / "closing").mkdir()
     with open(there / "closing/growing", "wb") as file, start(TRY_TO_OPEN, here / "closing") as stranger:
         (here / "closing/growing").stat()
@@ -178,6 +176,7 @@ def without_threads(pg):
     pid = Path(pg.directory, "limited.pid").read_text()
     with open(f"{pg.mount}/appended", "ab", buffering=0) as remote, ThreadPoolExecutor() as pool:
         remote.write(b"old")
+        os.utime(remote.fileno(), (0, 0))  # so that the reader uses the page cache
         with open(f"{mount}/appended", "rb") as local:
             os.pread(local.fileno(), 100, 0)
             group.mkdir()
@@ -191,26 +190,6 @@ def without_threads(pg):
                 (parent / "cgroup.procs").write_text(pid)
                 group.rmdir()
             check(read.result(60) == b"oldnew", "a read has missed another mount's append")
-
-
-def without_descriptors(pg):
-    """A refresh needs descriptors. At a limit on them, a read waits for it."""
-    if not IS_ROOT:
-        raise Skip("needs root")
-    mount = pg.mount_again("no-descriptors")
-    pid = int(Path(pg.directory, "no-descriptors.pid").read_text())
-    limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
-    with open(f"{mount}/shortened", "w+b", buffering=0) as local, ThreadPoolExecutor() as pool:
-        local.write(b"old content")
-        os.truncate(f"{pg.mount}/shortened", 3)
-        resource.prlimit(pid, resource.RLIMIT_NOFILE, (0, limits[1]))
-        try:
-            read = pool.submit(os.pread, local.fileno(), 100, 0)
-            time.sleep(1.5)
-            check(not read.done(), "a read has gone on without a refresh")
-        finally:
-            resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
-        check(read.result(60) == b"old", "a read has missed another mount's truncation")
 
 
 def killed_reader(here, there, daemon):

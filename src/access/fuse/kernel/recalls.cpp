@@ -1,6 +1,7 @@
 // The end of a lease. No recall waits for a page: one that is written back late undoes nothing.
 #include "access/fuse/kernel/cache.h"
 #include "base/mutant.h"
+#include "meta/lease_operations.h"
 
 namespace claudefs::access::fuse {
 
@@ -44,6 +45,9 @@ Task<void> KernelCache::run_detached(Task<void> work) {
 Task<void> KernelCache::revoke(InodeId inode, client::Recalled recalled) {
   if (KernelInode* const known = find(inode); known != nullptr && !client::is_in_snapshot(inode)) {
     const bool is_written = known->written != nullptr;
+    // The end of the lease must void uncached replies too: applied late, one would void a newer one.
+    if (known->lookups != 0 || inode == fs_.volume().root)
+      known->attributes_until = env_.now() + meta::kLeaseTrusted;
     known->size.doubt();
     release_pages(inode, *known);
     if (is_written && !CFS_MUTANT(recall_forgets_page_origins))

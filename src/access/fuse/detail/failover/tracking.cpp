@@ -82,6 +82,9 @@ void Proxy::track_success(Call& call) {
       if (call.handle->unsynced_write == 0 || call.handle->unsynced_write >= call.number) return;
       call.handle->unsynced_write = 0;
       return scope_.spawn(refresh_version(call.node));
+    case FUSE_OPEN:
+      if (!call.node->version && !call.is_internal()) scope_.spawn(refresh_version(call.node));
+      break;
     case FUSE_RELEASE:
       if (call.handle->is_dirty()) note_change(call.node);
       return;
@@ -114,7 +117,7 @@ void Proxy::drop_committed_changes() {
   while (!uncommitted_.empty() && uncommitted_.front().number <= durable) uncommitted_.pop_front();
 }
 
-// The kernel does not ask for the attributes of a file that is only written.
+// The kernel does not ask for the attributes of a file that it uses through direct descriptors.
 Task<void> Proxy::refresh_version(NodePtr node) {
   if (node->site.id == 0 || closed_.is_set()) co_return;
   const u64 moves = stats_.moves;
