@@ -136,6 +136,8 @@ Task<Result<std::vector<meta::Extent>>> CacheAccess::extents(InodeId inode, meta
   if (file == nullptr) co_return fail(Errc::stale, "the file is closed");
   if (state_.session.is_replaying()) co_return fail(Errc::unavailable, "the session has expired");
   const SessionId session = state_.session.id();
+  // The records of a dead process lack the file's size, which comes with any extents.
+  if (state_.recovery.is_under_way()) co_await state_.reader.load_extents(file, 0, 1, 1);
   u64 end = range.offset + range.length;
   std::vector<meta::Extent> committed;
   if (range.offset < file->attributes.size) {
