@@ -36,10 +36,7 @@ struct KernelState {
     InodeId inode{};
     u64 floor = 0;  // KernelSize::floor()
     std::vector<PageOrigins::Piece> origins = {};
-    bool lacks_origins = false;  // of the pages that equal the file
-    static auto fields(auto& self) {
-      return field_list(self.inode, self.floor, self.origins, self.lacks_origins);
-    }
+    static auto fields(auto& self) { return field_list(self.inode, self.floor, self.origins); }
   };
   Buffer init;  // the kernel's first request: what it can do
   std::vector<Known> known;

@@ -281,6 +281,7 @@ Task<void> KernelCache::after_open(client::Opened opened, client::OpenFlags flag
       known->written->origins.set(pages_of({0, file->attributes.size}), PageOrigins::Kind::file);
     else
       (void)known->pages.mark_stale(std::nullopt);
+    record(inode);
   }
   // Mappings, splice and asynchronous reads do not ask for the size. With kernel_writeback, a truncation
   // keeps the dirty pages of other handles from being written.

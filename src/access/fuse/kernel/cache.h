@@ -173,7 +173,7 @@ class KernelCache final : public client::ExternalCache {
   // inheritance.cpp
   enum class RecordFloor : bool { if_lower, always };
   void record(InodeId inode, RecordFloor floor = RecordFloor::if_lower);
-  Task<void> invalidate_inherited(InodeId inode);
+  Task<void> invalidate_inherited(InodeId inode, bool knows_origins);
 
   runtime::Env& env_;
   client::FileSystem& fs_;

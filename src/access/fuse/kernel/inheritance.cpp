@@ -1,5 +1,7 @@
 // The rows across a handover or a crash. The kernel keeps what it has, and the leaders still count on the
 // leases under which it was given.
+#include <bit>
+
 #include "access/fuse/kernel/cache.h"
 #include "client/snapshot_inode.h"
 #include "meta/bulk_recall.h"
@@ -9,7 +11,7 @@ namespace claudefs::access::fuse {
 
 using runtime::Task;
 
-// A record has only the range of the copies, so a crash loses them.
+// A record has only the end of all origins and the range of the copies, so a crash loses those.
 void KernelCache::record(InodeId inode, RecordFloor floor) {
   const KernelInode* const known = options_.records ? find(inode) : nullptr;
   if (known == nullptr || !known->written) return;
@@ -17,12 +19,15 @@ void KernelCache::record(InodeId inode, RecordFloor floor) {
   const u64 size =
       floor == RecordFloor::always ? known->size.floor() : std::min(known->size.floor(), file.recorded_floor);
   const meta::ByteRange copies = file.origins.cached_copies();
-  if (size == file.recorded_floor && copies.offset == file.recorded_copies.offset &&
-      copies.length == file.recorded_copies.length)
+  const u64 end = file.origins.is_empty() ? 0 : std::bit_ceil(file.origins.end());
+  if (size == file.recorded_floor && end == file.recorded_end &&
+      copies.offset == file.recorded_copies.offset && copies.length == file.recorded_copies.length)
     return;
   file.recorded_floor = size;
   file.recorded_copies = copies;
-  KernelState::WrittenFile saved{.inode = inode, .floor = size, .lacks_origins = true};
+  file.recorded_end = end;
+  KernelState::WrittenFile saved{.inode = inode, .floor = size};
+  if (end != 0) saved.origins.push_back({.extent = {0, end, {}}, .kind = PageOrigins::Kind::file});
   if (copies.length != 0)
     saved.origins.push_back({.extent = {copies.offset, copies.length, {}}, .kind = PageOrigins::Kind::lost});
   file.record = options_.records->put(client::RecordKind::written_file, wire::encode(saved));
@@ -71,11 +76,11 @@ void KernelCache::take_over(const KernelState& state) {
     known.permissions.doubt();
     known.size.on_unvoided_reply(meta::kFileSizeMax);  // it may be any
     (void)known.pages.mark_stale(std::nullopt);
+    const KernelState::WrittenFile* const saved = written[inode];
     if (file->writers != 0) {
-      const KernelState::WrittenFile* const saved = written[inode];
       known.written = std::make_shared<WrittenFile>();
       PageOrigins& origins = known.written->origins;
-      if (options_.merges_mappings && (saved == nullptr || saved->lacks_origins))
+      if (options_.merges_mappings && saved == nullptr)
         origins.set(PageOrigins::kAll, PageOrigins::Kind::file);
       if (saved != nullptr) {
         for (const PageOrigins::Piece& piece : saved->origins) origins.add(piece);
@@ -87,15 +92,17 @@ void KernelCache::take_over(const KernelState& state) {
         scope_.spawn(keep_chunks(known.written));
       }
     }
-    scope_.spawn(invalidate_inherited(inode));
+    scope_.spawn(invalidate_inherited(inode, saved != nullptr));
   }
 }
 
 // A new leader would not know of the lease, and recall nothing.
-Task<void> KernelCache::invalidate_inherited(InodeId inode) {
+Task<void> KernelCache::invalidate_inherited(InodeId inode, bool knows_origins) {
   const Pinned known(*this, inode);
   co_await invalidate_stale(inode);
-  if (known->written) known->written->origins.drop_uncached();
+  // Known origins stay, because a writeback may outlast its page.
+  if (known->written && !knows_origins) known->written->origins.drop_uncached();
+  record(inode);
 }
 
 }  // namespace claudefs::access::fuse

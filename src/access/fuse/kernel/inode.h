@@ -207,7 +207,7 @@ struct WrittenFile {
   // The last reads into pages. The kernel numbers its requests in order, but reactors may pass them on in
   // another.
   std::vector<std::pair<u64, meta::ByteRange>> fills;
-  u64 recorded_floor = 0;
+  u64 recorded_floor = 0, recorded_end = 0;
   meta::ByteRange recorded_copies;
   client::Record record;
 };

@@ -41,7 +41,8 @@ class PageOrigins {
   void drop_uncached();
 
   bool is_empty() const { return pieces_.empty(); }
-  bool is_file(meta::ByteRange range) const;  // all of it
+  u64 end() const { return pieces_.rbegin()->second.end(); }  // requires !is_empty()
+  bool is_file(meta::ByteRange range) const;                  // all of it
   bool any_cached(meta::ByteRange range) const;
   // The first part of the range that is of Kind::file.
   std::optional<meta::ByteRange> first_of_file(meta::ByteRange range) const;
