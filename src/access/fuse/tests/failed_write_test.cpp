@@ -13,21 +13,23 @@ class FailedWriteTest : public FuseSessionTest {
     file_ = create("out");
     ASSERT_EQ(write(file_, 0, "mine").error, 0);
   }
-  // This bypasses the FUSE session, and ends the lease as a recall does.
-  void extend_remotely() {
-    ASSERT_TRUE(
-        sim::run(world_, node_, fs_->write(client::HandleId{file_.handle}, 4, Buffer::copy_of("theirs")))
-            .value());
-    fs_->changed_past_kernel(InodeId{file_.node});
-  }
-  void fail_write(u32 write_flags = FUSE_WRITE_LOCKOWNER) {
-    const fuse_write_in in{.fh = file_.handle, .offset = INT64_MAX, .size = 1, .write_flags = write_flags};
+  void extend_remotely() { write_remotely(file_.node, 4, "theirs"); }
+  void fail_write(u32 write_flags = FUSE_WRITE_LOCKOWNER, u32 flags = O_RDWR) {
+    const fuse_write_in in{
+        .fh = file_.handle, .offset = INT64_MAX, .size = 1, .write_flags = write_flags, .flags = flags};
     ASSERT_EQ(ask(FUSE_WRITE, file_.node, bytes_of(in) + "x").error, -EFBIG);
   }
   int truncate(u64 size) {
     const fuse_setattr_in in{
         .valid = FATTR_SIZE | FATTR_FH | FATTR_LOCKOWNER, .fh = file_.handle, .size = size};
     return -ask(FUSE_SETATTR, file_.node, bytes_of(in)).error;
+  }
+  void ask_for_capability() {
+    (void)ask(FUSE_GETXATTR, file_.node, bytes_of(fuse_getxattr_in{}) + name("security.capability"));
+  }
+  void reopen(u32 flags) {
+    page_cache_ = PageCache::all;
+    file_.handle = ask(FUSE_OPEN, file_.node, bytes_of(fuse_open_in{.flags = flags})).as<fuse_open_out>().fh;
   }
   std::string content() { return read(file_, 0, 4096).body; }
   Created file_{};
@@ -59,19 +61,51 @@ TEST_F(FailedWriteTest, AFileThatOnlyThisMountWritesIsTruncated) {
   EXPECT_EQ(content(), "mi");
 }
 
-TEST_F(FailedWriteTest, ATruncationThatCannotBeTheKernelsWorks) {
+TEST_F(FailedWriteTest, ATruncationThatItsThreadHasAnnouncedWorks) {
   extend_remotely();
-  fail_write(0);  // through the page cache
-  EXPECT_EQ(truncate(9), 0);
   fail_write();
-  ++thread_;
-  EXPECT_EQ(truncate(8), 0);
-  --thread_;
-  fs_->changed_past_kernel(InodeId{file_.node});
-  fail_write();
-  (void)ask(FUSE_GETXATTR, file_.node, bytes_of(fuse_getxattr_in{}) + name("security.capability"));
+  ask_for_capability();
   EXPECT_EQ(truncate(4), 0);
   EXPECT_EQ(content(), "mine");
+}
+
+TEST_F(FailedWriteTest, AnAnnouncementCountsOnlyForTheNextCallOfItsThread) {
+  extend_remotely();
+  ask_for_capability();
+  fail_write();
+  ++thread_;
+  ask_for_capability();
+  --thread_;
+  EXPECT_EQ(truncate(4), EBUSY);
+  EXPECT_EQ(content(), "minetheirs");
+}
+
+// It fails before any request if its buffer is not mapped.
+TEST_F(FailedWriteTest, ARollbackWithoutAWriteRemovesNothing) {
+  extend_remotely();
+  EXPECT_EQ(truncate(4), EBUSY);
+  EXPECT_EQ(content(), "minetheirs");
+}
+
+TEST_F(FailedWriteTest, AnUnannouncedTruncationMayExtendTheFile) {
+  EXPECT_EQ(truncate(6), 0);
+  EXPECT_EQ(testing::printable(content()), "mine00");
+}
+
+TEST_F(FailedWriteTest, AWriteThroughThePageCacheHasNoRollback) {
+  reopen(O_RDWR);
+  extend_remotely();
+  fail_write(0);
+  EXPECT_EQ(truncate(4), 0);
+  EXPECT_EQ(content(), "mine");
+}
+
+TEST_F(FailedWriteTest, ACachedDescriptorHasOneOnceFcntlHasMadeItDirect) {
+  reopen(O_RDWR);
+  extend_remotely();
+  fail_write(FUSE_WRITE_LOCKOWNER, O_RDWR | O_DIRECT);
+  EXPECT_EQ(truncate(4), EBUSY);
+  EXPECT_EQ(content(), "minetheirs");
 }
 
 }  // namespace

@@ -3,6 +3,8 @@
 
 #include <linux/fuse.h>
 
+#include <algorithm>
+#include <cstring>
 #include <deque>
 #include <map>
 #include <string>
@@ -12,6 +14,16 @@
 #include "runtime/sync.h"
 
 namespace claudefs::access::fuse::testing {
+
+template <class T>
+std::string bytes_of(const T& value) {
+  return std::string(reinterpret_cast<const char*>(&value), sizeof(value));
+}
+inline std::string name(std::string_view text) { return std::string(text) + '\0'; }
+inline std::string printable(std::string bytes) {
+  std::ranges::replace(bytes, '\0', '0');
+  return bytes;
+}
 
 struct Answer {
   int error = 0;  // negative errno, as the kernel gets it

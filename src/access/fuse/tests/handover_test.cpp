@@ -7,6 +7,7 @@ namespace {
 
 class HandoverDrainTest : public FuseSessionTest {
  protected:
+  HandoverDrainTest() { page_cache_ = PageCache::all; }  // a direct write holds no page
   void SetUp() override {
     FuseSessionTest::SetUp();
     file_ = create("shared");
@@ -14,8 +15,7 @@ class HandoverDrainTest : public FuseSessionTest {
     ASSERT_EQ(write(file_, 0, "one").error, 0);
     ASSERT_EQ(read(file_, 0, 4096).body, "one");
     wire_.page_is_locked = true;
-    ASSERT_TRUE(sim::run(world_, node_, fs_->set_attributes(InodeId{file_.node}, {.size = 6})).value());
-    fs_->changed_past_kernel(InodeId{file_.node});
+    run(other_mount().set_attributes(InodeId{file_.node}, {.size = 6}));
     open_ = post(FUSE_OPEN, file_.node, bytes_of(fuse_open_in{}));
     ASSERT_FALSE(answered(open_, 100ms));
     scope_.spawn(hand_over());

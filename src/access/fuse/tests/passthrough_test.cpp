@@ -55,10 +55,6 @@ class PassthroughTest : public FuseSessionTest {
     wait();
     return node;
   }
-  template <class T>
-  T run(runtime::Task<Result<T>> task) {
-    return sim::run(world_, node_, std::move(task)).value().value();
-  }
 
   FakeBackingFiles files_{node_};
 };

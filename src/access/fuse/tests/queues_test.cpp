@@ -73,7 +73,7 @@ class FuseQueuesTest : public ::testing::Test {
     wire_.post(packet(FUSE_INIT, 2, 0, std::string(reinterpret_cast<const char*>(&in), sizeof(in))));
     EXPECT_TRUE(world_.run_until([&] { return wire_.answers.contains(2); }, 1min));
     const auto out = wire_.answers[2].as<fuse_init_out>();
-    EXPECT_EQ((out.flags & detail::kInitExtended) != 0, (out.flags2 & detail::kOverUring) != 0);
+    EXPECT_EQ((out.flags & detail::kInitExtended) != 0, out.flags2 != 0);
     world_.run_for(1ms);
     return (out.flags2 & detail::kOverUring) != 0;
   }

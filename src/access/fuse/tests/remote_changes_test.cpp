@@ -317,9 +317,9 @@ TEST(FuseNegotiation, AsksForSyncfsAndIdmapOnlyWhereOffered) {
     const fuse_init_out out = detail::negotiate(in, options).value();
     return u64{out.flags2} << 32 | out.flags;
   };
-  EXPECT_EQ(flags({}), 1ULL << 44 | 1ULL << 30);
+  EXPECT_EQ(flags({}), 1ULL << 44 | 1ULL << 36 | 1ULL << 30);
   in.minor = 46;
-  EXPECT_EQ(flags({.allow_idmap = true}), 1ULL << 40 | 1ULL << 30);
+  EXPECT_EQ(flags({.allow_idmap = true}), 1ULL << 40 | 1ULL << 36 | 1ULL << 30);
   in.flags2 = 0;
   EXPECT_EQ(flags({.allow_idmap = true}), 0u);
 }

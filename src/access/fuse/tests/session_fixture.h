@@ -9,18 +9,15 @@
 #include "access/fuse/session.h"
 #include "access/fuse/tests/fake_device.h"
 #include "client/tests/fake_cluster.h"
+#include "meta/lease_operations.h"
 #include "sim/run.h"
 
 namespace claudefs::access::fuse {
 
 using namespace std::chrono_literals;
 using testing::Answer;
-
-template <class T>
-std::string bytes_of(const T& value) {
-  return std::string(reinterpret_cast<const char*>(&value), sizeof(value));
-}
-inline std::string name(std::string_view text) { return std::string(text) + '\0'; }
+using testing::bytes_of;
+using testing::name;
 
 class FuseSessionTest : public ::testing::Test {
  protected:
@@ -34,6 +31,7 @@ class FuseSessionTest : public ::testing::Test {
       return groups_;
     };
     options.is_being_killed = [this](u32 thread) { return killed_ == thread; };
+    options.page_cache = [this] { return page_cache_; };
     options.passthrough = passthrough_;
     options.kernel_checks_permissions = kernel_checks_permissions_;
     session_ = FuseSession::create(node_, std::make_unique<testing::FakeDevice>(wire_), *fs_, options);
@@ -44,6 +42,7 @@ class FuseSessionTest : public ::testing::Test {
     wire_.unmount();
     EXPECT_TRUE(world_.run_until([&] { return ended_; }, 1min));
     EXPECT_TRUE(sim::run(world_, node_, fs_->stop()).has_value());
+    if (other_) EXPECT_TRUE(sim::run(world_, node_, other_->stop()).has_value());
   }
   runtime::Task<void> serve() {
     outcome_ = co_await session_->run();
@@ -121,10 +120,35 @@ class FuseSessionTest : public ::testing::Test {
     return ask(FUSE_READ, file.node, bytes_of(in));
   }
 
+  template <class T>
+  T run(runtime::Task<Result<T>> task) {
+    return sim::run(world_, node_, std::move(task)).value().value();
+  }
+  // A leader expects no answer to a recall before it waits for one.
+  runtime::Task<Result<net::Reply>> after_yield(runtime::Task<Result<net::Reply>> answer) {
+    co_await node_.executor().yield();
+    co_return co_await std::move(answer).result();
+  }
+  client::FileSystem& other_mount() {
+    if (other_) return *other_;
+    other_ = cluster_.mount(node_);
+    cluster_.connections.back()->pushes.intercept(
+        meta::Recall::kMethod, [this](const net::MethodTable::Handler& next, net::Request request) {
+          return after_yield(next(std::move(request)));
+        });
+    run(other_->start());
+    return *other_;
+  }
+  void write_remotely(u64 node, u64 offset, const std::string& data) {
+    const client::HandleId handle = run(other_mount().open(InodeId{node}, {.write = true})).handle;
+    run(other_->write(handle, offset, Buffer::copy_of(data)));
+    run(other_->release(handle));
+  }
+
   sim::World world_{11};
   sim::Node& node_ = world_.add_node("client");
   client::testing::FakeCluster cluster_{node_};
-  std::unique_ptr<client::FileSystem> fs_;
+  std::unique_ptr<client::FileSystem> fs_, other_;
   testing::Wire wire_{node_.executor()};
   std::unique_ptr<FuseSession> session_;
   runtime::Scope scope_{node_.executor()};
@@ -138,6 +162,7 @@ class FuseSessionTest : public ::testing::Test {
   int groups_asked_ = 0;
   u32 killed_ = 0;  // a thread that is being killed
   SessionOptions options_;
+  PageCache page_cache_ = PageCache::readers;
   PassthroughOptions passthrough_;
   Result<void> outcome_;
   bool ended_ = false;

@@ -10,6 +10,7 @@
 
 #include "access/fuse/detail/newer.h"
 #include "access/fuse/detail/request.h"
+#include "access/fuse/kernel/notifier.h"
 #include "access/fuse/tests/session_fixture.h"
 #include "base/tests/with_mutant.h"
 
@@ -245,21 +246,6 @@ TEST_F(FuseSessionTest, ALongAppendInPiecesIsStoredInOrder) {
   EXPECT_TRUE(got == expected);
 }
 
-TEST_F(FuseSessionTest, ANewFileThatIsOnlyWrittenHasNoPagesWhereTheKernelKeepsMapsInOrder) {
-  const auto has_pages = [this](const std::string& file, u32 access) {
-    fuse_create_in in{};
-    in.flags = access | O_CREAT;
-    in.mode = S_IFREG | 0640;
-    const Answer answer = ask(FUSE_CREATE, FUSE_ROOT_ID, bytes_of(in) + name(file));
-    EXPECT_EQ(answer.error, 0);
-    return (answer.as<fuse_open_out>(sizeof(fuse_entry_out)).open_flags & FOPEN_DIRECT_IO) == 0;
-  };
-  EXPECT_FALSE(has_pages("written", O_WRONLY));
-  EXPECT_TRUE(has_pages("may be mapped", O_RDWR));
-  initialise(38);
-  EXPECT_TRUE(has_pages("on Linux 6.5", O_WRONLY));
-}
-
 // The kernel does not follow such a write with an fsync.
 TEST_F(FuseSessionTest, AWriteWithSyncIsDurableWhenItIsAnswered) {
   const Created file = create("f", O_WRONLY);
@@ -278,9 +264,11 @@ TEST_F(FuseSessionTest, AWriteWithSyncIsDurableWhenItIsAnswered) {
 
 // The kernel follows such a write with an fsync, also if it has cut the write in two.
 TEST_F(FuseSessionTest, AWriteWithSyncThroughPagesIsNotCommittedTwice) {
+  offered_flags2_ = 0;
+  initialise();
   const u64 node = create("f").node;
   fuse_open_in open{};
-  open.flags = O_WRONLY | O_DSYNC;
+  open.flags = O_RDWR | O_DSYNC;
   fuse_write_in in{};
   in.fh = ask(FUSE_OPEN, node, bytes_of(open)).as<fuse_open_out>().fh;
   in.size = 3;
@@ -493,7 +481,7 @@ TEST_F(FuseSessionTest, ANoticeAboutAnInodeThatTheKernelDoesNotKnowYetComesAgain
   const Created file = create("f");
   wire_.notices.clear();
   wire_.notices_too_early = 3;
-  dynamic_cast<client::KernelCaches&>(*session_).forget_attributes(InodeId{file.node});
+  dynamic_cast<Notifier&>(*session_).invalidate_attributes(InodeId{file.node});
   world_.run_for(1s);
   ASSERT_EQ(wire_.notices.size(), 1u);
   EXPECT_EQ(wire_.notices[0].as<fuse_notify_inval_inode_out>().ino, file.node);

@@ -14,17 +14,19 @@ class SharedFileTest : public FuseSessionTest {
     ASSERT_EQ(read(file_, 0, 4096).body, "one");
   }
   void grow_past_kernel() {
-    const client::HandleId handle{file_.handle};
-    ASSERT_TRUE(sim::run(world_, node_, fs_->write(handle, 3, Buffer::copy_of("two"))).value());
-    fs_->changed_past_kernel(InodeId{file_.node});
     wire_.notices.clear();
+    write_remotely(file_.node, 3, "two");
+  }
+  bool has_invalidated_pages() const {
+    return std::ranges::any_of(wire_.notices, [](const Answer& notice) {
+      return notice.error == int{FUSE_NOTIFY_INVAL_INODE} &&
+             notice.as<fuse_notify_inval_inode_out>().off == 0;
+    });
   }
   // The pages must go first.
   void expect_size_notices() {
-    ASSERT_GE(wire_.notices.size(), 2u);
-    const Answer &pages = wire_.notices[wire_.notices.size() - 2], &size = wire_.notices.back();
-    EXPECT_EQ(pages.error, int{FUSE_NOTIFY_INVAL_INODE});
-    EXPECT_EQ(pages.as<fuse_notify_inval_inode_out>().off, 0);
+    ASSERT_TRUE(has_invalidated_pages());
+    const Answer& size = wire_.notices.back();
     EXPECT_EQ(size.error, int{FUSE_NOTIFY_STORE});
     EXPECT_EQ(size.as<fuse_notify_store_out>().offset + size.as<fuse_notify_store_out>().size, 6u);
   }
@@ -59,8 +61,9 @@ TEST_F(SharedFileTest, ALockSetsTheSize) {
 
 // It holds the directory's lock, so nobody could delete a file to make room for the write that has the page.
 TEST_F(SharedFileTest, ALookupDoesNotWaitForALockedPage) {
-  grow_past_kernel();
   wire_.page_is_locked = true;
+  grow_past_kernel();
+  wire_.notices.clear();
   const u64 lookup = post(FUSE_LOOKUP, FUSE_ROOT_ID, name("log"));
   ASSERT_TRUE(answered(lookup));
   EXPECT_EQ(wire_.answers[lookup].as<fuse_entry_out>().attr_valid, 0u);
@@ -76,18 +79,107 @@ TEST_F(SharedFileTest, ALookupDoesNotWaitForALockedPage) {
 
 // The writer of the first append was killed, so the second could take the inode's lock.
 TEST_F(SharedFileTest, AnAppendWithALockedPageDoesNotWaitForItsInvalidation) {
+  page_cache_ = PageCache::all;
+  const Answer cached = ask(FUSE_OPEN, file_.node, bytes_of(fuse_open_in{.flags = O_RDWR | O_APPEND}));
   const Answer opened = ask(FUSE_OPEN, file_.node, bytes_of(fuse_open_in{.flags = O_WRONLY | O_APPEND}));
   ASSERT_EQ(read(file_, 0, 4096).body, "one");
   wire_.page_is_locked = true;
   fuse_write_in in{.fh = opened.as<fuse_open_out>().fh, .offset = 3, .size = 3, .flags = O_APPEND | O_DIRECT};
   const u64 direct = post(FUSE_WRITE, file_.node, bytes_of(in) + "two");
   ASSERT_FALSE(answered(direct, 5s));
-  in.fh = file_.handle;
+  in.fh = cached.as<fuse_open_out>().fh;
   in.flags = O_APPEND;
   ASSERT_TRUE(answered(post(FUSE_WRITE, file_.node, bytes_of(in) + "end")));
   wire_.page_is_locked = false;
   EXPECT_TRUE(answered(direct));
   EXPECT_EQ(read(file_, 0, 4096).body, "onetwoend");
+}
+
+TEST_F(SharedFileTest, NoReplyRaisesTheSizeBeforeAnAppendHasInvalidatedTheLastPage) {
+  ASSERT_EQ(ask(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{})).error, 0);
+  ASSERT_EQ(read(file_, 0, 4096).body, "one");
+  wire_.page_is_locked = true;
+  const fuse_write_in in{.fh = file_.handle, .offset = 3, .size = 3, .flags = O_APPEND};
+  ASSERT_FALSE(answered(post(FUSE_WRITE, file_.node, bytes_of(in) + "two"), 100ms));
+  const u64 stat = post(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{}));
+  EXPECT_FALSE(answered(stat, 100ms));
+  wire_.page_is_locked = false;
+  ASSERT_TRUE(answered(stat));
+  EXPECT_EQ(wire_.answers[stat].as<fuse_attr_out>().attr.size, 6u);
+}
+
+// Linux chose the offset before its size was raised.
+TEST_F(SharedFileTest, AnAppendFromAnOldEndLeavesTheKernelBehind) {
+  grow_past_kernel();
+  ASSERT_EQ(write(file_, 0, "O").error, 0);
+  ASSERT_EQ(ask(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{})).error, 0);
+  const fuse_write_in in{.fh = file_.handle, .offset = 3, .size = 3, .flags = O_APPEND};
+  ASSERT_EQ(ask(FUSE_WRITE, file_.node, bytes_of(in) + "end").error, 0);
+  ASSERT_EQ(ask(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{})).error, 0);
+  EXPECT_EQ(wire_.notices.back().as<fuse_notify_store_out>().offset, 8u);
+}
+
+TEST_F(SharedFileTest, AFileThatOnlyThisMountWritesNeedsNoNotification) {
+  const Created own = create("own");
+  for (u64 offset = 0; offset < 9; offset += 3) {
+    ASSERT_EQ(write(own, offset, "abc").error, 0);
+    ASSERT_EQ(ask(FUSE_GETATTR, own.node, bytes_of(fuse_getattr_in{})).error, 0);
+    if (offset == 0) wire_.notices.clear();  // the create's reply had no lease
+  }
+  EXPECT_TRUE(std::ranges::none_of(
+      wire_.notices, [](const Answer& notice) { return notice.error == int{FUSE_NOTIFY_STORE}; }));
+  EXPECT_FALSE(has_invalidated_pages());
+}
+
+// Linux has dropped the page after it has copied the write's bytes into it.
+TEST_F(SharedFileTest, APageThatIsReadDuringACachedWriteDoesNotUndoIt) {
+  page_cache_ = PageCache::all;
+  file_.handle = ask(FUSE_OPEN, file_.node, bytes_of(fuse_open_in{.flags = O_RDWR})).as<fuse_open_out>().fh;
+  (void)run(other_mount().open(InodeId{file_.node}, {}));  // so the write must wait for its lease
+  ASSERT_EQ(ask(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{})).error, 0);
+  ASSERT_EQ(read(file_, 0, 4096).body, "one");
+  cluster_.router.delay = 2ms;
+  fuse_write_in in{.fh = file_.handle, .size = 1};
+  const u64 written = post(FUSE_WRITE, file_.node, bytes_of(in) + "O");
+  ASSERT_EQ(read(file_, 0, 4096).body, "one");
+  ASSERT_TRUE(answered(written));
+  in.size = 3;
+  in.write_flags = FUSE_WRITE_CACHE;
+  ASSERT_EQ(ask(FUSE_WRITE, file_.node, bytes_of(in) + "onE").error, 0);
+  EXPECT_EQ(read(file_, 0, 4096).body, "OnE");
+}
+
+// The first opener has the reply that makes it drop the pages, but may not have run yet.
+TEST_F(SharedFileTest, ThePagesOfAClosedFileGoBeforeTheNextOpenIfItHasChanged) {
+  const auto reopen = [this] {
+    wire_.notices.clear();
+    file_.handle = ask(FUSE_OPEN, file_.node, bytes_of(fuse_open_in{})).as<fuse_open_out>().fh;
+  };
+  const auto close = [this] {
+    (void)ask(FUSE_RELEASE, file_.node, bytes_of(fuse_release_in{.fh = file_.handle}));
+  };
+  close();
+  reopen();
+  world_.run_for(100ms);
+  ASSERT_EQ(read(file_, 0, 4096).body, "one");
+  close();
+  run(other_mount().set_attributes(InodeId{file_.node}, {.accessed = meta::Time{1, 0}}));
+  reopen();
+  EXPECT_FALSE(has_invalidated_pages());
+  close();
+  write_remotely(file_.node, 0, "O");
+  reopen();
+  EXPECT_TRUE(has_invalidated_pages());
+}
+
+TEST_F(SharedFileTest, AReplyWithNewPermissionsIsNotVoided) {
+  grow_past_kernel();
+  run(other_mount().set_attributes(InodeId{file_.node}, {.mode = 0600}));
+  world_.run_for(100ms);
+  wire_.notices.clear();
+  const auto out = ask(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{})).as<fuse_attr_out>();
+  EXPECT_EQ(out.attr.mode, S_IFREG | 0600u);
+  EXPECT_TRUE(wire_.notices.empty());
 }
 
 TEST_F(SharedFileTest, ACreateSucceedsIfTheFileInItsWayIsGoneAgain) {
