@@ -102,7 +102,7 @@ class CacheAccess {
   Task<Result<void>> pin(std::vector<meta::Extent> extents);
 
   // Returns false, without an effect, if `is_current` cannot be relied on: then pass `base`. With either, the
-  // file never grows.
+  // file grows only if another client truncates it during the call.
   Task<Result<bool>> write_back(CachedWrite write);
   // The cache's changes to the file may undo another client's. Until it has dropped them, write_back() keeps
   // them for lost+found, and the file's handles report an error.

@@ -169,8 +169,15 @@ Task<Result<TypedReply<RenewCertificate::Reply>>> Enroller::renew(RenewCertifica
                                                                   std::shared_ptr<const Subject> from) {
   if (from->kind != Subject::Kind::client)
     co_return fail(Errc::invalid_argument, "only an enrolled client has a certificate to renew");
+  // This node may not have heard yet of a change of the rights, or of a revocation.
+  const meta::ListClients::Reply listed =
+      co_await parts_.service.call_op(ShardId{0}, meta::ListClients{from->client - 1});
+  if (listed.clients.empty() || listed.clients.front().id != from->client || listed.clients.front().revoked)
+    co_return fail(Errc::access_denied, "this client has been revoked: enroll it again with a new token");
+  Subject client = *from;
+  client.rights = listed.clients.front().rights;
   TypedReply<RenewCertificate::Reply> out;
-  const net::Credentials issued = co_await certify(message.public_key, *from);
+  const net::Credentials issued = co_await certify(message.public_key, client);
   out.message = {issued.certificate, issued.authority};
   co_return out;
 }

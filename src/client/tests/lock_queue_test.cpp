@@ -16,7 +16,7 @@ Lock flock_of(u64 owner, bool exclusive = true) {
 
 // A kernel that passes a close on only when it is made to.
 struct SlowKernel final : LockHost {
-  Task<bool> await_closes() override {
+  Task<bool> await_closes(InodeId) override {
     for (const HandleId handle : std::exchange(closed, {})) (void)co_await fs->release(handle).result();
     co_return true;
   }

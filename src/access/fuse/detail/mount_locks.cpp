@@ -67,10 +67,11 @@ MountLocks::Serving::~Serving() {
 }
 
 // Linux answers a retrieval with a request, which it queues behind all others. Over io_uring there is no such
-// queue: a close has filled its entry before it returns.
-Task<void> MountLocks::send_marker(u64 number) {
+// queue: a close has filled its entry before it returns. Newer kernels retrieve only from regular files. One
+// that no longer knows the file has had the replies to all its closes.
+Task<void> MountLocks::send_marker(u64 number, u64 node) {
   if (!parts_.stats.over_uring) {
-    const fuse_notify_retrieve_out body{.notify_unique = number, .nodeid = FUSE_ROOT_ID};
+    const fuse_notify_retrieve_out body{.notify_unique = number, .nodeid = node};
     const fuse_out_header header{sizeof header + sizeof body, FUSE_NOTIFY_RETRIEVE, 0};
     std::vector<Buffer> packet{Reply::of(header).pieces.front(), Reply::of(body).pieces.front()};
     if (co_await parts_.device.write(std::move(packet))) co_return;
@@ -88,18 +89,18 @@ Task<void> MountLocks::pass(u64 marker) {
   shared_->changed.notify_all();
 }
 
-Task<bool> MountLocks::await_closes() { return await_closes(shared_); }
+Task<bool> MountLocks::await_closes(InodeId file) { return await_closes(shared_, parts_.node_of(file)); }
 
 // The kernel can have held a close back only if it has reached its limit of background requests. All of those
 // were then being served here, or come before the marker.
-Task<bool> MountLocks::await_closes(std::shared_ptr<Shared> shared) {
+Task<bool> MountLocks::await_closes(std::shared_ptr<Shared> shared, u64 node) {
   const runtime::Instant deadline = shared->executor.now() + kClosesArriveWithin;
   while (shared->is_serving()) {
     const u64 ended_before = shared->begun() - shared->background_served;
     // From the clock, so that no marker of an earlier process of this mount is taken for a new one.
     const u64 marker = shared->last_sent =
         std::max(shared->last_sent + 2, static_cast<u64>(shared->executor.now().ns) * 2);
-    shared->owner->scope_.spawn(shared->owner->send_marker(marker));
+    shared->owner->scope_.spawn(shared->owner->send_marker(marker, node));
     while (shared->last_passed < marker)
       if (!co_await shared->changed.wait_until(deadline) || !shared->is_serving()) co_return false;
     if (!shared->is_serving()) break;

@@ -5,11 +5,11 @@
 #include <memory>
 
 #include "access/fuse/detail/request.h"
+#include "access/fuse/kernel/notifier.h"
 #include "access/fuse/session.h"
 #include "client/lock_host.h"
 #include "runtime/scope.h"
 #include "runtime/sync.h"
-#include "access/fuse/kernel/notifier.h"
 
 namespace claudefs::access::fuse::detail {
 
@@ -24,13 +24,14 @@ class MountLocks final : public client::LockHost {
     const SessionOptions& options;
     const SessionStats& stats;
     std::function<bool()> is_serving;
+    std::function<u64(InodeId)> node_of;
   };
   explicit MountLocks(Parts parts);
   ~MountLocks() override;
   MountLocks(const MountLocks&) = delete;
   MountLocks& operator=(const MountLocks&) = delete;
 
-  runtime::Task<bool> await_closes() override;
+  runtime::Task<bool> await_closes(InodeId file) override;
   runtime::Task<meta::LockUser> describe_process(u32 pid) override;
 
   void take_marker(const Request& reply);  // a FUSE_NOTIFY_REPLY
@@ -49,8 +50,8 @@ class MountLocks final : public client::LockHost {
  private:
   // The client's tasks may outlive the session, so they share this.
   struct Shared;
-  static runtime::Task<bool> await_closes(std::shared_ptr<Shared> shared);
-  runtime::Task<void> send_marker(u64 number);
+  static runtime::Task<bool> await_closes(std::shared_ptr<Shared> shared, u64 node);
+  runtime::Task<void> send_marker(u64 number, u64 node);
   runtime::Task<void> pass(u64 marker);
 
   Parts parts_;

@@ -122,7 +122,8 @@ class Session final : public FuseSession, public Notifier, public client::LoanUs
   std::multiset<u64> page_notifications_;  // by node; they may be waiting for a locked page
   SessionStats stats_;
   MountLocks locks_{{env_, *device_, spread_, context_.options, stats_,
-                     [this] { return !ended_ && !paused_ && !is_recovering_; }}};
+                     [this] { return !ended_ && !paused_ && !is_recovering_; },
+                     [this](InodeId inode) { return context_.node_of(inode); }}};
   unsigned readers_left_ = 0;
   bool ended_ = false;
   bool paused_ = false;            // another process may go on

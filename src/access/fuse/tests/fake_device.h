@@ -83,6 +83,8 @@ class FakeDevice : public runtime::PacketDevice, public runtime::PausableDevice 
     CFS_CHECK(header.len == whole.size());
     if (header.unique == 0 && header.error == int{FUSE_NOTIFY_RETRIEVE}) {
       const Answer notice{header.error, whole.substr(sizeof(header))};
+      if (notice.as<fuse_notify_retrieve_out>().nodeid == FUSE_ROOT_ID)
+        co_return fail(Errc::invalid_argument);
       const fuse_in_header reply{.len = sizeof reply,
                                  .opcode = FUSE_NOTIFY_REPLY,
                                  .unique = notice.as<fuse_notify_retrieve_out>().notify_unique};

@@ -26,7 +26,8 @@ runtime::Task<void> DirectoryChange::begin() {
   if (count_->second.begun != 1) co_return;
   leases_lost_ = leases_lost();
   Result<client::Inode> now = co_await files_.get_attributes(directory_).result();
-  if (now && !is_split(*now) && files_.caching().cover_attributes(directory_).remaining > runtime::Duration(0))
+  if (now && !is_split(*now) &&
+      files_.caching().cover_attributes(directory_).remaining > runtime::Duration(0))
     before_ = std::move(*now);
 }
 

@@ -81,7 +81,7 @@ Task<Result<net::Reply>> serve_lock_callback(State* state, LockAnswer answer, ne
 Task<bool> finish_closes(State* state, FilePtr file) {
   bool has_all = true;
   if (!file->locks.closed.empty() && state->lock_host != nullptr && !CFS_MUTANT(lock_ignores_queued_close))
-    has_all = co_await state->lock_host->await_closes();
+    has_all = co_await state->lock_host->await_closes(file->id());
   while (file->locks.releasing != 0 && !CFS_MUTANT(client_lock_overtakes_close))
     co_await file->locks.released.wait();
   co_return has_all;

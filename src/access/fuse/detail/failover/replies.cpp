@@ -6,15 +6,15 @@ namespace claudefs::access::fuse::detail::failover {
 Task<Result<void>> Proxy::on_packet(Site* site, std::vector<Buffer> pieces, bool may_block) {
   const auto header = load<fuse_out_header>(pieces.front());
   pieces.erase(pieces.begin());
-  if (header.unique == 0 && header.error == FUSE_NOTIFY_RETRIEVE) {  // of the root, whose id is the same
-    if (site != &current()) co_return fail(Errc::not_found);
-    co_return co_await write_kernel(0, header.error, std::move(pieces)).result();
-  }
-  if (header.unique == 0) {  // a notice; each other kind begins with a node id
-    const NodePtr node = site == &current() ? nodes_.find_bound(load<u64>(pieces.front())) : nullptr;
+  if (header.unique == 0) {  // a notice
+    const bool retrieves = header.error == FUSE_NOTIFY_RETRIEVE;
+    const std::size_t node_at = retrieves ? offsetof(fuse_notify_retrieve_out, nodeid) : 0;
+    const u64 id = load<u64>(pieces.front().slice(node_at, sizeof(u64)));
+    const NodePtr node = site == &current() ? nodes_.find_bound(id) : nullptr;
+    if (!node && retrieves) co_return fail(Errc::not_found);  // its sender would wait for a reply
     if (!node) co_return Result<void>();
     pieces.front() = Buffer::copy_of(pieces.front().span());
-    store(pieces.front(), 0, node->id);
+    store(pieces.front(), node_at, node->id);
     co_return co_await write_kernel(0, header.error, std::move(pieces), may_block).result();
   }
   const auto waiting = site->calls.extract(header.unique);
