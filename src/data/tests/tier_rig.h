@@ -21,7 +21,7 @@ class MemoryObjects final : public objects::ObjectStore {
  public:
   explicit MemoryObjects(runtime::Env& env) : env_(env) {}
   Task<Result<void>> put(std::string name, std::vector<Buffer> content) override {
-    co_await env_.executor().sleep(20ms);
+    co_await env_.executor().sleep(puts_take);
     if (away) co_return fail(Errc::unavailable, "the store is away");
     std::string bytes;
     for (const Buffer& piece : content) bytes.append(piece.text());
@@ -59,6 +59,7 @@ class MemoryObjects final : public objects::ObjectStore {
   bool puts_are_lost = false;
   int wrong_answers = 0;
   runtime::Duration answers_after = 20ms;
+  runtime::Duration puts_take = 20ms;
   u64 gets = 0;
 
  private:
@@ -85,8 +86,12 @@ class ClientGets final : public objects::SignedGets {
   MemoryObjects& store_;
 };
 
-struct Rig : ServiceRig {
+// A base class, because the services ask for the store while they start.
+struct StoreOfRig {
   std::shared_ptr<MemoryObjects> store_;
+};
+
+struct Rig : StoreOfRig, ServiceRig {
   explicit Rig(TierPace pace = {})
       : ServiceRig(3, 1, kScrubEvery, kReduceAfter, [this] { return store_; }, pace) {
     store_ = std::make_shared<MemoryObjects>(env);

@@ -186,6 +186,30 @@ TEST(Tier, AStoreThatLostAllGetsAllAgain) {
   EXPECT_EQ(there, stored);
 }
 
+// The operator copies the bucket, and moves to the copy later. The last upload ends after the move.
+TEST(Tier, ACopyOfTheStoreGetsTheObjectsThatItLacks) {
+  for (const bool is_uploading : {false, true}) {
+    Rig rig;
+    const auto copy = std::make_shared<MemoryObjects>(rig.env);
+    for (u64 seed = 0; seed < 16; ++seed) {
+      rig.store(noises(10, 90'000, 100 * seed));
+      rig.world.run_for(90s);
+      if (seed < 12 || is_uploading) copy->objects = rig.store_->objects;
+    }
+    if (is_uploading) {
+      rig.store_->puts_take = 5min;
+      rig.store(noises(10, 90'000, 9000));
+      rig.world.run_for(90s);
+    }
+    const std::shared_ptr<MemoryObjects> original = std::exchange(rig.store_, copy);
+    rig.world.run_for(10min);
+    u64 there = 0;
+    for (const auto& [name, content] : copy->objects) there += content.size() - kBlobHeadBytes;
+    EXPECT_EQ(rig.status().unstored_bytes, 0u) << is_uploading;
+    EXPECT_EQ(there, rig.status().stored_bytes) << is_uploading;
+  }
+}
+
 TEST(Tier, EveryObjectIsAskedForInItsTurn) {
   TierPace pace;
   pace.check_round = 15s;

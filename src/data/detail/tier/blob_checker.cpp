@@ -30,10 +30,15 @@ Task<void> BlobChecker::run(ShardId shard) {
   Progress& progress = progress_[shard] = Progress();
   co_await background_.warm(shard, meta::reads_of_scan(kLostBlobPrefix));
   load_lost(shard);
+  std::weak_ptr<objects::ObjectStore> seen = store_.of(background_, shard);
+  Hlc seen_at = background_.wall();
   while (!background_.stopping) {
     co_await runtime::sleep_until_round(background_.env.executor(), kCheckLook);
     const std::shared_ptr<objects::ObjectStore> objects = store_.of(background_, shard);
     const u64 round = round_now();
+    if (objects != seen.lock() && !progress.changed_after) progress.changed_after = seen_at;
+    seen = objects;
+    seen_at = background_.wall();
     if (objects == nullptr) continue;
     if (progress.samples) co_await sample(shard);
     if (round == done && progress.checked_in.lock() == objects && progress.suspects.empty()) continue;
@@ -127,13 +132,54 @@ static std::optional<BlobId> next_in_turn(const meta::ReadContext& index, BlobId
   return std::nullopt;
 }
 
+// A binary search, because the index has only forward scans.
+static std::optional<BlobRecord> last_live_blob(const meta::ReadContext& index,
+                                                const meta::ReadContext& state, BlobId before) {
+  std::optional<BlobId> last;
+  for (u64 begin = 0, end = before.value; begin < end;) {
+    const u64 middle = begin + (end - begin) / 2;
+    if (const auto next = next_live_blob(index, BlobId{middle}); next && next->value < end) {
+      last = next;
+      begin = next->value + 1;
+    } else {
+      end = middle;
+    }
+  }
+  return last ? state.load<BlobRecord>(blob_key(*last)) : std::nullopt;
+}
+
+// The new store may be a copy of the old one, which lacks what was uploaded while and after it was made.
+Task<Result<void>> BlobChecker::check_newest(ShardId shard, Hlc changed_after) {
+  const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
+  for (BlobId before{~u64{0}};;) {
+    co_await background_.warm(
+        shard, [before](const meta::ReadContext& state) { (void)last_live_blob(state, state, before); });
+    if (!queues || queues->state() == nullptr) co_return fail(Errc::unavailable, "the shard has moved away");
+    const std::optional<BlobRecord> blob = last_live_blob(*queues->rows(), *queues->state(), before);
+    if (!blob) co_return Result<void>();
+    const Result<void> there =
+        co_await check_object(&store_, blob->id, std::vector<StoredSegment>()).result();
+    if (!there && there.error().code != Errc::corrupt) co_return there;
+    if (!there) {
+      suspect(shard, blob->id);
+      progress_[shard].asks_all = true;
+    }
+    if (!there || blob->begun < changed_after) co_return Result<void>();
+    before = blob->id;
+  }
+}
+
 // A store seldom loses one object alone. So after a loss this asks for all objects that flash can replace. It
 // begins with the oldest: that finds a store that was emptied, and goes on where another leader has ended.
 Task<Result<void>> BlobChecker::check(ShardId shard, std::optional<u64> round) {
   Progress& progress = progress_[shard];
+  if (progress.changed_after) {
+    co_await check_newest(shard, *progress.changed_after);
+    progress.changed_after.reset();
+  }
   const std::set<BlobId> suspects = progress.suspects;
   const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
-  bool is_first = true, asks_all = false;
+  bool is_first = true, asks_all = progress.asks_all;
   bool retries_lost = true;  // the operator may have put them back
   for (BlobId from{}; !background_.stopping;) {
     co_await background_.warm(shard, meta::reads_by(next_live_blob, from));
@@ -166,6 +212,7 @@ Task<Result<void>> BlobChecker::check(ShardId shard, std::optional<u64> round) {
     asks_all = !CFS_MUTANT(data_one_loss_at_a_time);
   }
   for (const BlobId blob : suspects) progress.suspects.erase(blob);
+  progress.asks_all = false;
   co_return Result<void>();
 }
 

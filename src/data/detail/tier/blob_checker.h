@@ -29,10 +29,14 @@ class BlobChecker {
     bool samples = false;  // the object after `sampled` is due
     BlobId sampled{};
     std::set<BlobId> suspects, lost;
+    // The store's settings have changed after this time, and its newest objects are not checked yet.
+    std::optional<Hlc> changed_after;
+    bool asks_all = false;  // the next check includes all objects that flash can replace
   };
   void load_lost(ShardId shard);
   runtime::Task<void> sample(ShardId shard);
   runtime::Task<Result<void>> mark_lost(ShardId shard, BlobId blob, bool lost);
+  runtime::Task<Result<void>> check_newest(ShardId shard, Hlc changed_after);
   // Without `round`, only the oldest object is asked for.
   runtime::Task<Result<void>> check(ShardId shard, std::optional<u64> round);
 

@@ -286,6 +286,8 @@ Task<Result<void>> Uploader::store(ShardId shard, Batch batch) {
   content.front() = encode_blob_head(head);
   co_await objects->put(blob_name(store_.cluster, begun.blob), std::move(content));
   CFS_PROBE(data_segments_stored, "segments are in the object store");
+  // The cluster may have moved to another bucket meanwhile.
+  if (store_.now() != objects) co_await check_object(&store_, begun.blob, inside);
   // The old objects will be deleted, and they may have the only copy.
   if (!op.replaces.empty() && !CFS_MUTANT(data_rewrites_unseen)) {
     co_await check_object(&store_, begun.blob, std::move(inside));
