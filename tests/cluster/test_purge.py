@@ -9,7 +9,7 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from lib import IS_ROOT, Playground, Skip, check, claudefs, clean_environment, must, wait_for
+from lib import IS_ROOT, Playground, Skip, check, claudefs, clean_environment, must, release, wait_for
 from snapshot_tools import admin, audit_records, new_volume, refused
 from test_cold import write
 from test_tier import Store
@@ -42,6 +42,16 @@ def refusals(pg: Playground) -> None:
     refused(pg, "not in a ClaudeFS mount", "purge", pg.work, *UNUSED)
     for path in ("file", "missing", ".snapshots"):
         refused(pg, "no directory", "purge", top / path, *UNUSED, "--delete")
+    refused(pg, "begins with /", "purge", ".", "--volume", "hidden", *UNUSED, "--delete")
+    fill(top, "sub/deep/file")
+    links = Path(pg.work, "links")  # the cleanup would follow those in the work directory into a dead mount
+    links.mkdir()
+    for link in (top / "link", links / "users", links / "roots"):
+        link.symlink_to(top / "sub")
+    os.lchown(links / "users", 1234, 1234)
+    for through in (top / "link", top / "link/deep", links / "users"):
+        refused(pg, "symbolic link", "purge", through, *UNUSED, "--delete")
+    admin(pg, "purge", f"{links}/roots/deep/../deep/", *UNUSED)
     for time, reason in (("60", "not a duration"), ("2m", "minutes or months"), ("0d", "must be from 1")):
         refused(pg, reason, "purge", top, "--unused", time, "--delete")
     for words in ([], [*UNUSED, "--within", "7d"]):
@@ -133,6 +143,21 @@ def copies(pg: Playground) -> None:
     site.destroy()
 
 
+def older_mount(work: str) -> None:
+    program = release("CLAUDEFS_LATEST")
+    pg = Playground(work, "older", nodes=1, size="256MiB", mount=False).up().admit_older_clients()
+    for volume in ("mounted", "other"):
+        admin(pg, "volume", "create", volume, "index=on")
+    top = Path(work, "older.mnt")
+    top.mkdir()
+    must([program, "mount", f"{pg.address(1)}/mounted", top, "-o", "noatime", "--cluster", pg.cluster_file],
+         env=clean_environment(work))
+    refused(pg, "a client of release", "purge", "/", "--volume", "mounted", *UNUSED, "--delete")
+    purge(pg, "/", "--volume", "other", *UNUSED, "--delete")
+    must(["umount", top])
+    pg.destroy()
+
+
 def residence(work: str) -> str:
     store = Store(work).start()
     try:
@@ -207,5 +232,6 @@ def run(context: Any) -> None:
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=200)
     pg.destroy()
-    if not context.only or "residence" in context.only:
-        context.steps.run("residence", residence, context.work, limit=300)
+    for alone in (older_mount, residence):
+        if not context.only or alone.__name__ in context.only:
+            context.steps.run(alone.__name__, alone, context.work, limit=300)

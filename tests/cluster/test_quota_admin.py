@@ -7,6 +7,7 @@ import pwd
 import time
 from pathlib import Path
 
+from gateway import Gateway
 from lib import Playground, Skip, call, check, claudefs, clean_environment, must, release, tail, wait_for
 from snapshot_tools import admin, new_volume
 from test_quota import as_user
@@ -163,6 +164,12 @@ def alerts(pg):
     check(sorted(of_directory) == [("cleared", director.pw_uid), ("raised", director.pw_uid)],
           f"the events are {events}")
     check(len(events) == len(wanted) + 1, f"{len(events)} events for {len(wanted)} quotas")
+    web = Gateway(pg).sign_in()
+    for role in ("viewer", "operator"):
+        web.api("POST", "/users", name=role, role=role, password="a long password")
+    for role in ("viewer", "operator"):
+        page = json.dumps(web.sign_in(role, "a long password").api("GET", "/events?kind=soft_quota"))
+        check("directory" in page and ("genome" in page) == (role == "operator"), f"the {role} sees {page}")
 
 
 def run(context):

@@ -92,8 +92,8 @@ TEST_F(HandoverTest, what_the_old_process_still_wants_to_change_is_not_taken_for
   ASSERT_TRUE(write(a, file.handle, 0, "old").has_value());
   const HandleId read_only = open(a, file.inode.id, reading());
   ASSERT_TRUE(lock(a, file.handle, 1));
-  EXPECT_EQ(read(a, read_only), "old");  // the time of this is told later
   const Handover handover = hand_over(a);
+  EXPECT_EQ(read(a, read_only), "old");  // the time of this is told later
   cluster.world.run_for(a.fs->options().access_times_after + 1s);
 
   SharedCluster::Client& next = cluster.add_client("next", {}, handover);
@@ -103,6 +103,16 @@ TEST_F(HandoverTest, what_the_old_process_still_wants_to_change_is_not_taken_for
   const HandleId there = open(b, file.inode.id, reading());
   EXPECT_EQ(read(b, there), "old and new");
   EXPECT_FALSE(lock(b, there, 1));
+}
+
+TEST_F(HandoverTest, the_servers_learn_of_the_last_reads) {
+  const Opened file = create(b, "f");
+  ASSERT_TRUE(write(b, file.handle, 0, "x"));
+  EXPECT_EQ(read(a, open(a, file.inode.id, reading())), "x");
+  (void)hand_over(a);
+  const Inode stored =
+      cluster.run(b, b.router->call(ShardId{0}, meta::GetAttributes(file.inode.id), {}))->inode;
+  EXPECT_GT(stored.accessed, stored.changed);
 }
 
 TEST_F(HandoverTest, the_old_process_goes_on_if_the_new_one_fails) {

@@ -134,6 +134,17 @@ TEST_F(Loans, ALentReadShowsInTheAccessTime) {
   EXPECT_GT(borrower.get_attributes({}, inode)->inode.accessed, long_ago);
 }
 
+TEST_F(Loans, TheFirstOpenAfterADayShowsInTheAccessTime) {
+  const InodeId inode = make("f", "x");
+  lend("f");
+  const meta::Time first = borrower.get_attributes({}, inode)->inode.accessed;
+  for (const auto& server : cluster.servers) server->node.jump_clock(25h);
+  cluster.world.run_for(3s);
+  EXPECT_TRUE(borrower.open({}, inode, testing::reading()).value().keep_cache);
+  lending.settle();
+  EXPECT_GT(cluster.run(a, a.fs->get_attributes(inode))->accessed.seconds, first.seconds + 86'400);
+}
+
 TEST_F(Loans, WritesStayWithinTheirCreditAndReachAnotherClient) {
   const Opened file = lend_for_writing();
   EXPECT_TRUE(write_lent(file, 4, " lent"));

@@ -53,6 +53,20 @@ TEST_F(TimesTest, an_access_time_stays_and_so_do_the_kernels_pages) {
   }
 }
 
+TEST_F(TimesTest, a_file_that_stays_open_for_reading_counts_as_read) {
+  const auto opened_with = [&](const std::string& name, OpenFlags flags) {
+    const Opened file = create(a, name);
+    EXPECT_TRUE(cluster.run(a, a.fs->release(file.handle)));
+    EXPECT_TRUE(cluster.run(a, a.fs->open(file.inode.id, std::move(flags))));
+    return file.inode;
+  };
+  const Inode mapped = opened_with("mapped", {}), saved = opened_with("saved", {.keep_access_time = true}),
+              log = opened_with("log", {.read = false, .write = true});
+  cluster.world.run_for(21min);
+  EXPECT_GT(stat(b, mapped.id).accessed, mapped.accessed);
+  for (const Inode& unread : {saved, log}) EXPECT_EQ(stat(b, unread.id).accessed, unread.accessed);
+}
+
 TEST_F(TimesTest, a_client_with_a_wrong_clock_gives_files_the_servers_time) {
   for (const runtime::Duration wrong : {3s, -3s, 3600s}) {
     a.node.jump_clock(wrong);

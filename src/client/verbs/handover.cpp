@@ -56,6 +56,7 @@ Task<Result<void>> stop_changes(FileSystem& fs, State& state) {
   state.lender.end_all_loans();
   co_await fs.flush_all();
   co_await state.purge_guard.tell_untold();  // the leases protect open files only until here
+  co_await state.read_times.tell(&state.files);
   co_await state.recalls.leave_all();
   co_await state.cache->catch_up();
   std::vector<FilePtr> reserved;
@@ -85,6 +86,7 @@ Task<Result<void>> stop_changes(FileSystem& fs, State& state) {
 Task<Result<void>> FileSystem::prepare_handover() {
   // If the cluster is down, programs are not paused at all.
   co_await state_->purge_guard.tell_untold();
+  co_await state_->read_times.tell(&state_->files);
   co_return co_await flush_all().result();
 }
 

@@ -12,6 +12,7 @@
 #include "manage/reports/event_kinds.h"
 #include "manage/reports/event_report.h"
 #include "manage/reports/text.h"
+#include "manage/soft_quota_alerts.h"
 #include "meta/level.h"
 
 namespace claudefs::manage {
@@ -34,6 +35,16 @@ runtime::Task<Result<events::EventState>> ask_event_state(Context* context) {
 
 NodeId node_option(const Call& call) { return NodeId{static_cast<u16>(call.number("node").value_or(0))}; }
 
+// Viewers see no names of files.
+void hide_quota_path(Json& event) {
+  if (event["kind"] != kSoftQuotaAlert || !event.contains("quota") || event["quota"]["kind"] != "directory")
+    return;
+  event["quota"]["name"] = nullptr;
+  event["text"] = fmt::format("a directory in volume '{}' is {}over a soft limit",
+                              event["volume"].is_string() ? event.value("volume", "") : "",
+                              event["type"] == "cleared" ? "no longer " : "");
+}
+
 Reply list_events(Context* context, Call call) {
   constexpr i64 kDefaultLast = 50;
   events::EventFilter filter{
@@ -49,6 +60,8 @@ Reply list_events(Context* context, Call call) {
   if (is_command) std::ranges::reverse(found);
   Json items = Json::array();
   for (const events::Event& event : found) items.push_back(event_json(event));
+  if (!is_command && call.user.role < Role::operator_)
+    for (Json& event : items) hide_quota_path(event);
   co_return items;
 }
 

@@ -1,8 +1,15 @@
 // Deletes unused files. The index only proposes them, and their shards decide. docs/purge.md
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <filesystem>
 #include <ranges>
 
 #include <fmt/format.h>
 
+#include "admin/clients.h"
 #include "base/units.h"
 #include "manage/audit/commands.h"
 #include "manage/audit/log.h"
@@ -14,6 +21,7 @@
 #include "manage/reports/purge_report.h"
 #include "manage/reports/text.h"
 #include "meta/cache.h"
+#include "meta/session_volume.h"
 
 namespace claudefs::manage {
 namespace {
@@ -28,15 +36,57 @@ Result<u64> parse_purge_time(const Argument&, std::string_view text) {
   return parse_seconds(text);
 }
 
+// A user's link could send a purge of their directory to anybody's files. In a volume, even root's links may
+// be a tenant's.
+Result<std::filesystem::path> resolve_trusted_links(const std::filesystem::path& absolute, int& links) {
+  constexpr int kMaxLinks = 40;  // as in Linux
+  std::filesystem::path at;
+  for (const std::filesystem::path& part : absolute) {
+    if (part.empty() || part == ".") continue;
+    at = part == ".." ? at.parent_path() : at / part;
+    struct stat status{};
+    if (::lstat(at.c_str(), &status) != 0 || !S_ISLNK(status.st_mode)) continue;
+    TRY_ASSIGN(const std::optional<std::string> mount_point, find_mount_point(at.parent_path()));
+    if (mount_point || (status.st_uid != 0 && status.st_uid != ::geteuid()))
+      return fail(
+          Errc::invalid_argument,
+          fmt::format("{} is a symbolic link that a user may have made: give the directory's own path",
+                      printable_path(at.native())));
+    std::error_code error;
+    const std::filesystem::path target = std::filesystem::read_symlink(at, error);
+    if (error || ++links > kMaxLinks)
+      return fail_errno(error ? error.value() : ELOOP, printable_path(at.native()));
+    TRY_ASSIGN(at, resolve_trusted_links(at.parent_path() / target, links));
+  }
+  return at;
+}
+
+Result<void> check_purge_links(const std::string& path, const MountedPath& mounted) {
+  std::error_code error;
+  int links = 0;
+  TRY_ASSIGN(const std::filesystem::path resolved,
+             resolve_trusted_links(std::filesystem::absolute(path, error), links));
+  if (resolved == mounted.local) return {};
+  return fail(Errc::stale, fmt::format("{} has just changed: give its absolute path", printable_path(path)));
+}
+
 // Replaces the path by one from the volume's root, and keeps the user's as `shown`.
 Result<void> locate_purge_path(Console& console, Call& call) {
   const std::string path = text_of(call, "path");
-  if (call.text("volume")) return {};
+  if (call.text("volume")) {
+    if (path.starts_with('/')) return {};
+    return fail(
+        Errc::invalid_argument,
+        fmt::format(
+            "with --volume, a path begins with / at the volume's root; for {} in a mount, leave --volume out",
+            printable_path(path)));
+  }
   TRY_ASSIGN(const std::optional<MountedPath> mounted, PathLocator().locate(path));
   if (!mounted)
     return fail(Errc::invalid_argument,
                 fmt::format("{} is not in a ClaudeFS mount; for a path inside a volume, add --volume NAME",
                             printable_path(path)));
+  TRY(check_purge_links(path, *mounted));
   if (!mounted->cluster)
     return fail(Errc::unsupported,
                 "this mount's release does not name its cluster: give --volume NAME and a path inside it");
@@ -120,11 +170,26 @@ class PurgeRun {
     co_return directory;
   }
 
+  // These releases do not report that they hide reads. Returns the same as find_unrecorded_reader().
+  runtime::Task<Result<std::string>> find_older_reader() {
+    constexpr std::string_view kSilentReleases[] = {"<0.3.0", "0.3.0", "0.4.0"};
+    const auto sessions = co_await admin::list_sessions(co_await with_fresh_map(&context_));
+    for (const auto& [id, session] : sessions)
+      if (meta::volume_of(id) == volume_.id && session.release != CLAUDEFS_VERSION &&
+          std::ranges::count(kSilentReleases, session.release) != 0)
+        co_return fmt::format(
+            "a client of release {} uses it, which does not say whether it has noatime (see `claudefs client "
+            "list`)",
+            session.release);
+    co_return std::string();
+  }
+
   runtime::Task<Result<void>> check_access_times() {
     if (call_.flag("trust_atime")) co_return Result<void>();
     const i64 since =
         context_.env.wall_now().ns / 1'000'000'000 - static_cast<i64>(batch_.rule.unused_seconds);
-    const std::string reader = co_await find_unrecorded_reader(&context_.router, volume_, since);
+    std::string reader = co_await find_unrecorded_reader(&context_.router, volume_, since);
+    if (reader.empty()) reader = co_await find_older_reader();
     if (reader.empty()) co_return Result<void>();
     const std::string why = fmt::format(
         "files of the volume '{}' may look unused although they are read: {}. With --trust-atime, --delete "

@@ -7,6 +7,7 @@ namespace claudefs::client {
 namespace {
 constexpr i64 kDay = 86'400;
 constexpr std::size_t kReadsAtOnce = 1000;
+constexpr runtime::Duration kOpenCountsAsReadAfter = std::chrono::minutes(10);
 }  // namespace
 
 bool ReadTimes::is_due(const Inode& given) const {
@@ -36,9 +37,25 @@ Inode ReadTimes::shown(Inode inode) const {
   return inode;
 }
 
+// Reads of cached pages never arrive here. Only an open drops the pages, so a file that stays open or mapped
+// would look unused, and be purged after its close.
+void ReadTimes::note_open_files(const OpenFiles& files, HandleId last) {
+  std::vector<FilePtr> read;  // note() may end a loan, which closes handles
+  for (const auto& [id, handle] : files.handles())
+    if (id <= last && handle.flags.read && !handle.flags.keep_access_time) read.push_back(handle.file);
+  for (const FilePtr& file : read) note(file->attributes);
+}
+
 Task<void> ReadTimes::tell_now_and_then(OpenFiles* files) {
-  while (!co_await common_.stopping.wait_until(common_.env.now() + common_.options.access_times_after))
+  runtime::Instant looked = common_.env.now();
+  HandleId last_then{files->last_handle()};
+  while (!co_await common_.stopping.wait_until(common_.env.now() + common_.options.access_times_after)) {
+    if (common_.env.now() - looked >= kOpenCountsAsReadAfter) {
+      note_open_files(*files, std::exchange(last_then, HandleId{files->last_handle()}));
+      looked = common_.env.now();
+    }
     co_await tell(files);
+  }
   co_await tell(files);
 }
 

@@ -18,9 +18,10 @@ class ReadTimes {
   void forget(InodeId inode) { noted_.erase(inode); }
   Inode shown(Inode inode) const;  // with the access time that is known here
   Task<void> tell_now_and_then(OpenFiles* files);
+  Task<void> tell(OpenFiles* files);
 
  private:
-  Task<void> tell(OpenFiles* files);
+  void note_open_files(const OpenFiles& files, HandleId last);
 
   Common common_;
   ClusterSession& session_;

@@ -395,7 +395,10 @@ void Lender::apply_open(const LoggedUse& use) {
   file.was_open_before = state_.files.seen().of(inode.id).has_value();
   state_.files.seen().set(inode.id, inode.data_version);
   ++state_.leases.counts().answered_here;
+  const bool was_due = use.file->read_is_due;
   publish_access_time(*use.file);  // a day may have passed
+  // The borrower did not know that: it has kept the pages, and may have answered all reads.
+  if (!was_due && use.file->read_is_due && !use.keep_access_time) state_.read_times.note(file.attributes);
 }
 
 void Lender::apply_read(const LoggedUse& use) {
