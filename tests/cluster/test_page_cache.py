@@ -132,6 +132,64 @@ def write_beside_local_mapping(mounts):
     check(path.read_bytes()[4:4000] == b"".join(b"%04d" % n for n in range(1, 1000)), "a mapping has undone a write")
 
 
+def zeros_after_remote_append(mounts):
+    """After a truncation or chmod, the mount is not certain of the kernel's size."""
+    for number, prepare in enumerate((lambda fd: os.ftruncate(fd, 100), lambda fd: os.fchmod(fd, 0o600))):
+        for size in (200, 8 * PAGE):
+            local, remote = mounts.paths(f"zeros-{number}-{size}", b"l" * 100)
+            with descriptor(local, os.O_RDWR) as fd, descriptor(remote, os.O_WRONLY | os.O_APPEND) as other:
+                prepare(fd)
+                os.write(other, b"r" * size)
+                with mmap.mmap(fd, 0) as view:
+                    view[100:] = bytes(size)
+                    view.flush()
+            check(remote.read_bytes() == b"l" * 100 + bytes(size), f"{remote.name}: stores of zeros are lost")
+
+
+def stores_before_remote_truncation(mounts):
+    for number in range(5):
+        local, remote = mounts.paths(f"emptied-{number}", b"." * PAGE * 16)
+        with descriptor(local, os.O_RDWR) as fd, descriptor(remote, os.O_RDWR) as other, mmap.mmap(fd, 0) as view:
+            view[::PAGE] = b"m" * 16
+            os.ftruncate(other, 0)
+            view.flush()
+            check(os.fstat(other).st_size == 0, "a writeback has extended a truncated file")
+
+
+def large_shared_mapping(mounts):
+    """The mount does not keep a copy of all that a mapping reads without a lease."""
+    size, stride, head = 512 << 20, 64 * PAGE, noise("large", 1 << 20)
+    local, remote = mounts.paths("large", b"")
+    places = range(size // 16, size, size // 8)
+    with descriptor(local, os.O_WRONLY) as fd:
+        for offset in places:
+            os.pwrite(fd, head, offset)
+        os.ftruncate(fd, size)
+    status = Path("/proc", Path(mounts.pg.directory, "first.pid").read_text().strip(), "status")
+
+    def resident():
+        return int(status.read_text().split("RssAnon:")[1].split()[0]) << 10
+
+    before = resident()
+    with descriptor(local, os.O_RDWR) as fd, descriptor(remote, os.O_RDWR) as other, mmap.mmap(fd, 0) as view:
+        # Dirty pages make the invalidation long.
+        view[:2048 * PAGE:PAGE] = bytes([1]) * 2048
+        with repeating(lambda: (os.pwrite(other, b"w", 100), time.sleep(0.005))):
+            while os.pread(other, 1, 100) != b"w":
+                time.sleep(0.001)
+            for offset in range(0, size, stride):
+                view[offset] = 1
+            growth = resident() - before
+            view.flush()
+        check(all(os.pread(other, 1, offset) == b"\1" for offset in range(0, size, stride)), "a store is lost")
+        expected = bytearray(head)
+        expected[::stride] = b"\1" * (len(head) // stride)
+        check(all(os.pread(other, len(head), offset) == expected for offset in places), "other bytes have changed")
+    local.unlink()
+    check(growth < size // 2, f"the mount has grown by {growth >> 20} MiB")
+    return f"{growth >> 20} MiB for a mapping of {size >> 20}"
+
+
 def mapping_outlives_process(mounts):
     """The next process merges the stores that the kernel still has."""
     def replace():
@@ -229,6 +287,17 @@ def truncations(mounts):
             check(remote.stat().st_size == 1000, "the repeated truncation has no effect")
 
 
+def truncation_of_own_file(mounts):
+    """It never fails where no other mount has written."""
+    for flags in (os.O_WRONLY, os.O_RDWR):
+        path = mounts.paths(f"own-{flags}", b"l" * 1000)[0]
+        time.sleep(0.05)  # the kernel releases a descriptor after its close
+        with descriptor(path, flags) as fd:
+            os.posix_fallocate(fd, 0, 10)
+            os.ftruncate(fd, 500)
+        check(path.stat().st_size == 500, "the truncation has no effect")
+
+
 def who_caches(mounts):
     need_direct_descriptors()
     content = noise("weights", 64 * PAGE)
@@ -267,7 +336,8 @@ def written_by_level(mounts):
 def run(context):
     mounts = Mounts(Playground(context.work, nodes=1, mount=False).up())
     for step in (interleaved_records, write_beside_remote_mapping, write_beside_local_mapping, small_writes,
-                 failed_writes, truncations, who_caches, written_by_level, mapping_outlives_process):
+                 zeros_after_remote_append, stores_before_remote_truncation, large_shared_mapping, failed_writes,
+                 truncations, truncation_of_own_file, who_caches, written_by_level, mapping_outlives_process):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, mounts, limit=150)
     return "; ".join(f"{step['name']}: {step['figures']}" for step in context.steps.results if step.get("figures"))

@@ -287,7 +287,7 @@ Task<void> KernelCache::after_open(client::Opened opened, client::OpenFlags flag
   const bool has_old_pages = known->is_updating || known->pages.are_older_than(file->attributes.data_version);
   const bool may_wait = !flags.truncate || options_.merges_mappings || is_first_writer;
   if (may_wait && (has_old_pages || (flags.read && lags(file->attributes)))) co_await update(inode);
-  if (is_first_writer && file->writers == 1) known->size.set_floor(known->size.minimum());
+  if (is_first_writer && file->writers == 1) known->size.set_floor(known->size.certain_end());
 }
 
 // A program that takes a lock expects to see all earlier writes, also through a mapping.

@@ -9,6 +9,8 @@ using runtime::Task;
 
 namespace {
 
+constexpr u64 kMaxCopiedBytes = u64{32} << 20;  // of one file's pages; further origins refer to chunks
+
 bool overlap(meta::ByteRange a, meta::ByteRange b) {
   return a.offset < b.offset + b.length && b.offset < a.offset + a.length;
 }
@@ -30,6 +32,24 @@ bool note_copied_write(WrittenFile& file, client::CallId call, const meta::Exten
   file.origins.set_copy(written);
   for (PageOrigins::Piece& piece : refilled) file.origins.add(std::move(piece));
   return is_overtaken;
+}
+
+// The bytes that a read has returned, as chunks and holes wherever the file still has them.
+Task<std::vector<meta::Extent>> extents_with(client::CacheAccess* client, InodeId inode, u64 offset,
+                                             Buffer served) {
+  Result<std::vector<meta::Extent>> extents =
+      co_await client->extents(inode, {offset, served.size()}).result();
+  if (!extents) co_return std::vector<meta::Extent>();
+  for (meta::Extent& extent : *extents) {
+    const Buffer bytes = served.slice(extent.offset - offset, extent.length);
+    const auto* const in_metadata = std::get_if<meta::InlineData>(&extent.content);
+    if (in_metadata == nullptr || in_metadata->bytes.empty()) {
+      const Result<Buffer> content = co_await client->read(extent).result();
+      if (content && std::ranges::equal(content->span(), bytes.span())) continue;
+    }
+    extent.content = meta::InlineData{Buffer::copy_of(bytes.span())};
+  }
+  co_return std::move(*extents);
 }
 
 }  // namespace
@@ -90,6 +110,12 @@ Task<Result<client::ReadResult>> KernelCache::read_pages(Transfer at, u64 length
     fills.emplace_back(at.call.value, meta::ByteRange{at.offset, length});
   }
   client::ReadResult got = co_await fs_.read(at.handle, at.offset, length);
+  // During one long invalidation a mapping may read all of a file. A short read must not wait, because the
+  // kernel may hear of a larger size.
+  std::vector<meta::Extent> extents;
+  if (!got.is_leased && got.size() == length && known.written &&
+      known.written->origins.cached_copy_bytes() > kMaxCopiedBytes)
+    extents = co_await extents_with(&client_, at.inode, at.offset, Buffer::join(got.pieces));
   known.pages.on_fill();
   const u64 end = at.offset + got.size();
   if (got.size() < length) {
@@ -109,6 +135,13 @@ Task<Result<client::ReadResult>> KernelCache::read_pages(Transfer at, u64 length
     mark_stale(at.inode);
   }
   note_origin(known, {at.offset, length}, got, copy_from);
+  for (const meta::Extent& extent : extents)
+    for (PageOrigins::Piece& piece : known.written->origins.in({extent.offset, extent.length})) {
+      piece.extent = client::clip_extent(extent, piece.extent.offset, piece.end());
+      known.written->origins.add(std::move(piece));
+    }
+  if (!extents.empty() && !std::exchange(known.written->is_pinning, true))
+    scope_.spawn(keep_chunks(known.written));
   record(at.inode);
   co_return got;
 }

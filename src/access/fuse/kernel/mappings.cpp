@@ -16,6 +16,15 @@ constexpr u64 kMaxWrittenBackBytes = u64{16} << 20;
 constexpr runtime::Duration kPinAfter = std::chrono::seconds(1), kPinEvery = std::chrono::minutes(2);
 constexpr std::size_t kChunksPerPin = 1024;
 
+// Zeros in a page below this offset are a program's. After a reply that Linux applies unconditionally, no
+// notification counts as certain until the next write, but a file that is only mapped never gets one.
+u64 unzeroed_end(const KernelSize& size, u64 read_end) {
+  const u64 raised = std::min(size.target(), read_end);
+  const bool was_raised =
+      raised > size.certain_end() && size.was_raised_to(size.target()) && size.exceeds(raised - 1);
+  return was_raised ? raised : size.certain_end();
+}
+
 }  // namespace
 
 // Before `copy_from`, the file keeps the bytes. The kernel fills the rest of a short read with zeros.
@@ -28,7 +37,7 @@ void KernelCache::note_origin(KernelInode& row, meta::ByteRange range, const cli
   // The pieces could keep much larger chunks in memory.
   const meta::Extent served{range.offset, range.length,
                             meta::InlineData{Buffer::copy_of(Buffer::join(got.pieces).span())}};
-  const u64 certain = row.size.is_current() ? end : std::clamp(row.size.certain_end(), copy_from, end);
+  const u64 certain = row.size.is_current() ? end : std::clamp(unzeroed_end(row.size, end), copy_from, end);
   if (copy_from < certain) origins.set_copy(client::clip_extent(served, copy_from, certain));
   if (certain < end) origins.set_copy(client::clip_extent(served, certain, end), true);
 }
