@@ -1,4 +1,4 @@
-"""The whole-product test: its coverage rule, two short seeds, and the saved runs that once found a fault.
+"""The whole-product test: its coverage rule, some short seeds, and the saved runs that once found a fault.
 
 See tests/product/README.md.
 """
@@ -15,7 +15,8 @@ from product.play import explore, isolate, play, repeat  # noqa: E402
 
 SCENARIO = {"area": "admin", "limit": 3600, "gate": ["coverage", "mounts", "gateways"]}
 SEEDS = {"mounts": ["acls", "aliases", "clones", "quotas", "second_mount", "snapshots", "trash"],
-         "gateways": ["nfs", "s3_policies", "s3_versions", "sites", "snapshots", "sync"]}
+         "gateways": ["nfs", "s3_policies", "s3_versions", "sites", "snapshots", "sync"],
+         "scratch": ["chargeback", "default_quotas", "enrolment", "page_cache", "purge", "trash"]}
 
 
 def check_coverage():

@@ -51,7 +51,9 @@ class Feature:
         """`policies` go to every new volume."""
         self.name, self.needs, self.always = module.rpartition(".")[2], needs, always
         self.sites, self.nodes, self.policies = sites, nodes, policies
-        self.actions, self.hooks = [], {"set_up": [], "check": [], "last_check": [], "clear": []}
+        self.actions = []
+        self.hooks = {name: [] for name in ("set_up", "after_step", "before_session_ends", "check", "last_check",
+                                            "clear")}
 
     def action(self, weight, when_full=False):
         """Declares function(world, pick), which calls the product, judges the outcome and updates the model."""
@@ -61,9 +63,10 @@ class Feature:
         return declare
 
     def hook(self, function):
-        """Declares set_up(world), check(world) after each phase, last_check(world), or clear(world).
+        """Declares set_up(world), after_step(world), check(world) after each phase, last_check(world), or clear(world).
 
-        `clear` ends whatever would prevent the final deletion of all volumes.
+        `clear` ends whatever would prevent the final deletion of all volumes. before_session_ends(world, mount) runs
+        before one of a volume's own mounts is unmounted or evicted.
         """
         self.hooks[function.__name__].append(function)
         return function

@@ -47,6 +47,7 @@ def take_step(world, run, action, pick):
     except Inapplicable:
         run.steps.pop()
         return False
+    world.run_hooks("after_step")
     if not action.name.startswith("files."):
         promises.check_last_volume(world)
     return True

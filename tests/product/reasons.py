@@ -3,8 +3,8 @@
 REASONS = {
     "A route without a command. The world has no web gateway. `web_api` calls each route with each role.": [
         "DELETE /tokens/{id}", "GET /clients", "GET /disks", "GET /fsck", "GET /health", "GET /history",
-        "GET /keys/data", "GET /keys/nodes", "GET /load/history", "GET /mounts", "GET /nodes", "GET /operations",
-        "GET /quotas", "GET /site-verification", "GET /snapshots", "GET /space", "GET /tokens",
+        "GET /keys/data", "GET /keys/nodes", "GET /load/history", "GET /locks", "GET /mounts", "GET /nodes",
+        "GET /operations", "GET /quotas", "GET /site-verification", "GET /snapshots", "GET /space", "GET /tokens",
         "GET /volumes/{volume}/audit", "GET /volumes/{volume}/changes", "GET /volumes/{volume}/consumers",
         "GET /volumes/{volume}/directories", "GET /volumes/{volume}/search", "GET /volumes/{volume}/snapshots",
         "PATCH /volumes/{volume}/qos", "POST /volumes/{volume}/client-tokens", "POST /volumes/{volume}/clients/revoke",
@@ -22,7 +22,7 @@ REASONS = {
     "It governs notifications, which no promise covers; `status` shows a silenced alert all the same.": [
         "alert silence", "alert silences", "alert test", "alert unsilence"],
     "It shows load, prices or a history in time, which the model does not have.": [
-        "top", "events", "report", "tier advise", "tier prices"],
+        "top", "events", "tier advise", "tier prices"],
     "It concerns the metrics pages or a bare store, and touches no volume.": ["cluster certificate", "tier test"],
     "It would end the backup that the last check reads. See `tier`.": ["tier off"],
     "The model keeps no list of acts to compare the records with; it only verifies their chain. See `audit`.": [

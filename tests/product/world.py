@@ -7,6 +7,7 @@ import os
 import re
 import shlex
 import shutil
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -20,6 +21,7 @@ SHARDS, NODE_SIZE = 4, "256MiB"
 # Inline, in one chunk and in several. There are few contents, so that volumes share data and sizes coincide.
 SIZES, VARIANTS = (0, 100, 100, 3000, 40_000, 40_000, 40_000, 300_000, 1_300_000), 3
 QUOTA_ERROR = re.compile(r"quota.?exceeded", re.I)
+CALLS = (sys.executable, str(Path(__file__).with_name("calls.py")))
 
 
 class Site(Playground):
@@ -58,10 +60,10 @@ class World:
                         f"--size {NODE_SIZE} --shards {SHARDS} --trash-hours {site.trash_hours} "
                         f"--first-port {site.first_port}")
 
-    def run_hooks(self, name):
+    def run_hooks(self, name, *arguments):
         for feature in self.features.values():
             for hook in feature.hooks[name]:
-                hook(self)
+                hook(self, *arguments)
 
     # The transcript
 
@@ -175,9 +177,13 @@ class World:
         self.must("chmod", "777", volume.at(""))
         return volume
 
-    def delete_volume(self, volume):
+    def unmount(self, volume):
         for where in volume.mounts:
+            self.run_hooks("before_session_ends", where)
             self.must("claudefs", "umount", where)
+
+    def delete_volume(self, volume):
+        self.unmount(volume)
         self.admin(volume.site, "volume delete", volume.name, "--purge", "--yes")
         self.volumes.remove(volume)
 

@@ -43,6 +43,7 @@ def replace_mount(world, pick):
 @feature.action(0.5)
 def evict(world, pick):
     volume, where = pick_mount(world, pick)
+    world.run_hooks("before_session_ends", where)
     world.commit(volume)
     for session in world.ask(volume.site, "client list")["sessions"]:
         if session["mount"].endswith(":" + where):

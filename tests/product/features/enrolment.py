@@ -2,7 +2,8 @@
 from product.feature import Feature
 from product.model.users import NOBODY, PEOPLE
 from product.promises.access import probe
-from product.violation import ACCESS, require
+from product.violation import ACCESS, TRUTH, require
+from product.world import succeeded
 
 feature = Feature(__name__)
 
@@ -12,6 +13,10 @@ def pick_rights(pick, volume):
     is_read_only, last = pick((False, True)), pick(user.uid for user in PEOPLE)
     options = ["--volume", volume.name, "--uid", f"{PEOPLE[0].uid}-{last}", *["--read-only"] * is_read_only]
     return options, is_read_only, last
+
+
+def mapping(last):
+    return lambda user: user if PEOPLE[0].uid <= user.uid <= last else NOBODY
 
 
 def create_token(world, site, name, options):
@@ -44,8 +49,7 @@ def enrol(world, pick):
         world.refused(None, "trash list", "--volume", other.name, "--cluster", file)
     done = mount(world, volume, file, where)
     require(not done.code, ACCESS, "a client cannot mount its volume", done.err)
-    probe(where, volume.root, "an enrolled client", is_read_only,
-          lambda user: user if PEOPLE[0].uid <= user.uid <= last else NOBODY)
+    probe(where, volume.root, "an enrolled client", is_read_only, mapping(last))
     world.must("claudefs", "umount", where)
     world.admin(site, "client revoke", name, "--yes")
 
@@ -57,3 +61,31 @@ def cancel_token(world, pick):
     world.admin(site, "client cancel-token", token)
     done = world.run("claudefs", "enroll", site.address(1), "--token", token, "--out", f"{world.work}/{name}.toml")
     require(done.code and name not in str(world.ask(site, "client tokens")), ACCESS, "a cancelled token works", name)
+
+
+@feature.action(1)
+def share_token(world, pick):
+    """This machine is one client however often it enrolls, keeps the rights set since, and stays out once revoked."""
+    volume = world.pick_volume(pick)
+    (first, _, _), (options, is_read_only, last) = pick_rights(pick, volume), pick_rights(pick, volume)
+    site, name, is_inside = volume.site, f"client{world.number()}", pick((True, True, False))
+    token = create_token(world, site, name, [*first, "--machines", 2, "--days", 1,
+                                             "--network", "127.0.0.0/8" if is_inside else "192.0.2.0/24"])
+    where = f"{world.work}/{name}"
+
+    def boot(number):
+        return world.run("claudefs", "enroll", site.address(1), "--token", token, "--out", f"{where}-{number}.toml")
+
+    if is_inside:
+        succeeded(boot(1))
+        world.admin(site, "client set-rights", name, *options)
+        succeeded(boot(2))
+        world.must("mkdir", where)
+        succeeded(mount(world, volume, f"{where}-2.toml", where))
+        probe(where, volume.root, "a client with a shared token", is_read_only, mapping(last))
+        world.must("claudefs", "umount", where)
+        world.admin(site, "client revoke", name, "--yes")
+    require(boot(3).code, ACCESS, "a shared token admits a revoked or foreign address", name)
+    taken = [row["enrolled"] for row in world.ask(site, "client tokens")["tokens"] if row["name"] == name]
+    require(taken == [int(is_inside)], TRUTH, "a shared token's places are miscounted", taken)
+    world.admin(site, "client cancel-token", token)

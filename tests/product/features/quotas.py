@@ -3,7 +3,7 @@ import contextlib
 
 from product.feature import Feature, assume
 from product.features.aliases import pick_spelling, spelled
-from product.model.tree import DIRECTORY, join
+from product.model.tree import DIRECTORY, SETGID, join
 from product.model.users import PEOPLE, ROOT
 from product.promises.space import QUOTAS
 from product.violation import SPACE, eventually, require
@@ -23,6 +23,12 @@ def selection(world, volume, quota, path, how):
         yield ["--volume", volume.name, *[f"--{quota[0]}", quota[1]] * (quota[0] != "volume")]
 
 
+def note_limit(volume, quota, limit):
+    volume.set_limit(quota, limit)
+    volume.doubt_trash()  # it gives way to writes
+    volume.site.strained.add("quota")
+
+
 def change(world, pick, new_limit):
     """A pair gets the same limits at both sites, and none on directories, which replication can exceed."""
     volume, how = world.pick_volume(pick, lambda each: not each.is_paused), pick_spelling(world, pick)
@@ -35,9 +41,7 @@ def change(world, pick, new_limit):
         with selection(world, replica, quota, path, how) as options:
             world.admin(replica.site, "quota set" if limit else "quota clear", *options,
                         *["--bytes", limit] * bool(limit))
-        replica.limits[quota] = limit
-        replica.doubt_trash()  # it gives way to writes
-        replica.site.strained.add("quota")
+        note_limit(replica, quota, limit or None)
 
 
 @feature.action(4)
@@ -66,8 +70,9 @@ def overflow(world, pick):
     directory, user = pick(["", *volume.root.paths(DIRECTORY)]), (ROOT, *PEOPLE)[pick(range(4))]
     path = join(directory, "overflow")
     assume(volume.root.may_change_name(user, path))
-    quotas = [("volume", 0), ("user", user.uid), *(("directory", node.identity)
-                                                   for node in volume.quota_directories(path))]
+    above = volume.root.find(directory)
+    quotas = [("volume", 0), ("user", user.uid), ("group", above.gid if above.mode & SETGID else user.gid),
+              *(("directory", node.identity) for node in volume.quota_directories(path))]
     rooms = [volume.limits[quota] - volume.usage(*quota) for quota in quotas if volume.limits.get(quota)]
     assume(rooms)
     exceed(world, volume, path, user, min(rooms))

@@ -1,8 +1,10 @@
 """The index (docs/search.md): each user finds exactly the entries that they can list, under their true paths."""
+from collections import Counter
+
 from product.feature import Feature, assume
 from product.features.aliases import pick_spelling, spelled
 from product.model.tree import DIRECTORY, FILE, R, X, ancestors, join
-from product.model.users import USERS
+from product.model.users import GUESTS, LAB, STAFF, USERS
 from product.violation import ACCESS, CONTENT, require
 
 feature = Feature(__name__, policies=("index=on",))
@@ -45,3 +47,20 @@ def count(world, pick):
     rows = world.ask(None, "query", "SELECT path FROM files WHERE path <> '/'", volume.at(""), "--fresh")["rows"]
     found = sorted(row["path"][1:] for row in rows)
     require(found == sorted(volume.root.paths()), CONTENT, "`query` is wrong", f"{found}, not {volume.root.paths()}")
+
+
+@feature.action(1.5)
+def count_groups(world, pick):
+    """Sums count a file with hard links once."""
+    volume, gid = pick_indexed(world, pick), pick((0, STAFF, LAB, GUESTS))
+    root, sizes = volume.root, Counter()
+    assume(not volume.twin and all(node.history is None for node in root.nodes()))
+    for node in (each for each in root.nodes() if each.kind == FILE):
+        sizes[node.gid] += len(node.data)
+    rows = world.ask(None, "report", "groups", volume.at(""), "--fresh")["rows"]
+    require(Counter({row["gid"]: row["size"] for row in rows}) == sizes, CONTENT, "`report groups` is wrong",
+            f"{rows}, not {sizes}")
+    rows = world.ask(None, "find", volume.at(""), "--type", "file", "--group", gid, "--fresh")["rows"]
+    found = sorted(row["path"] for row in rows)
+    expected = sorted(volume.at(path) for path in root.paths(FILE) if root.find(path).gid == gid)
+    require(found == expected, CONTENT, "`find --group` is wrong", f"{found}, not {expected}")

@@ -31,6 +31,7 @@ def pair(world, pick):
     """A volume that has files already."""
     volume = world.pick_volume(pick, lambda each: each.name == "two" and not each.twin)
     assume(not (volume.buckets or volume.limits or volume.tenant_limit or "retention" in volume.policies))
+    assume(not volume.holders)
     pair_volume(world, volume)
 
 

@@ -82,8 +82,7 @@ def switch(world, pick):
     assume("s3" not in world.features and "nfs" not in world.features)
     world.admin(volume.site, "volume set", volume.name, policy, "--yes")
     volume.policies["trash"] = policy.partition("=")[2]
-    for where in volume.mounts:
-        world.must("claudefs", "umount", where)
+    world.unmount(volume)
     volume.mounts = [world.mount(volume) for _ in volume.mounts]
 
 

@@ -2,9 +2,13 @@
 from dataclasses import dataclass, field
 
 from product.model.tree import DIRECTORY, Node, ancestors, is_within, join, parent, parts
+from product.model.users import GUESTS, LAB, NOBODY, PEOPLE, STAFF
 
 # Few names, so that they are reused. `x` is sometimes a file and sometimes a directory.
 FILE_NAMES, DIRECTORY_NAMES, MAX_DEPTH = ("f", "g", "x"), ("d", "e", "x"), 3
+# The quotas to which each default applies. Root's are not among them.
+FOLLOWERS = {("default-user", 0): [("user", user.uid) for user in (*PEOPLE, NOBODY)],
+             ("default-group", 0): [("group", gid) for gid in (STAFF, LAB, GUESTS, NOBODY.gid)]}
 
 
 @dataclass
@@ -24,6 +28,18 @@ class Trashed:
 
 
 @dataclass(eq=False)
+class Holder:
+    """A program that keeps a file open or locked."""
+    node: Node
+    mount: str
+    kind: str  # "open", "flock" or "fcntl"
+    mode: str  # "shared" or "exclusive"
+    start: int
+    label: str = ""  # in the transcript
+    process: object = None
+
+
+@dataclass(eq=False)
 class Volume:
     name: str
     site: object
@@ -35,7 +51,9 @@ class Volume:
     trash: list = field(default_factory=list)
     has_unknown_charges: bool = False  # the manual leaves open what a past action has left in the trash
     limits: dict = field(default_factory=dict)  # {("volume", 0), ("user", UID), ... ("directory", identity): bytes}
+    own_limits: dict = field(default_factory=dict)  # the defaults and exceptions, from which `limits` follow
     tenant_limit: int = 0
+    holders: list = field(default_factory=list)
     twin: "Volume | None" = None
     is_ahead: bool = False  # of its twin
     is_frozen: bool = False  # the twin has paused the pair, so `root` is a copy
@@ -80,6 +98,14 @@ class Volume:
         nodes = [node for top in tops for node in top.nodes()]
         nodes += [old for node in nodes for _, _, old in node.history or ()]
         return sum(node.charge for node in nodes if counts_towards(node, kind, number))
+
+    def set_limit(self, quota, limit):
+        """None clears it. 0 exempts from a default."""
+        self.own_limits.pop(quota, None)
+        if limit is not None:
+            self.own_limits[quota] = limit
+        for each in FOLLOWERS.get(quota, [quota]):
+            self.limits[each] = self.own_limits.get(each, self.own_limits.get((f"default-{each[0]}", 0), 0))
 
     def has_room(self, extra, root=None):
         return not self.tenant_limit and all(self.usage(*quota, root) + extra <= limit

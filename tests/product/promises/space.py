@@ -21,6 +21,8 @@ def check_charges(world, site):
             row, (least, most) = rows.get((volume.name, *quota), {}), bounds(volume, *quota)
             require(least <= row.get("bytes", 0) <= most, SPACE, "a charge is wrong",
                     f"{quota} of {volume.label} has {row.get('bytes', 0)} bytes, not {least} to {most}")
+            if not row and quota not in volume.own_limits:  # who has no files is not listed for a default alone
+                row = rows.get((volume.name, f"default-{quota[0]}", 0), {})
             require(row.get("limit_bytes", 0) == volume.limits.get(quota, 0), SPACE, "a limit is wrong",
                     f"{quota} of {volume.label} is {row}, not limited to {volume.limits.get(quota, 0)}")
         inodes, nodes = rows[volume.name, "volume", 0]["inodes"], volume.root.nodes()
