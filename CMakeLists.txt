@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(claudefs VERSION 0.4.0 LANGUAGES CXX)
+project(claudefs VERSION 0.5.0 LANGUAGES CXX)
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
 include(toolchain)
 include(dependencies)

@@ -108,7 +108,7 @@ spec:
       tolerations: [{operator: Exists}]
       containers:
         - name: driver
-          image: claudefs-csi:0.4.0
+          image: claudefs-csi:0.5.0
           args:
             - --endpoint=unix:///var/lib/kubelet/plugins_registry/csi.claudefs.io.sock
             - --node-id=$(NODE_NAME)
@@ -153,7 +153,7 @@ spec:
       securityContext: {runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
       containers:
         - name: driver
-          image: claudefs-csi:0.4.0
+          image: claudefs-csi:0.5.0
           args: ["--endpoint=unix:///csi/socket", --node-id=controller, --account=/account]
           securityContext: &confined
             allowPrivilegeEscalation: false

@@ -171,7 +171,7 @@ def run(context):
     if not all(map(shutil.which, PROGRAMS)) or not list(PROGRAM.parent.glob("*.deb")):
         raise Skip("run tools/setup kubernetes, and csi/build --package")
     rendered = must(["helm", "template", "claudefs", DEPLOY / "chart", "-n", "kube-system", "--set",
-                     "image=claudefs-csi:0.4.0"]).out
+                     "image=claudefs-csi:0.5.0"]).out
     check(rendered == (DEPLOY / "manifests.yaml").read_text(), "manifests.yaml is not what the chart gives")
     if not os.environ.get("CLAUDEFS_CSI_TOOLS"):
         raise Skip("CLAUDEFS_CSI_TOOLS is not set")

@@ -1,5 +1,5 @@
 apiVersion: v2
 name: claudefs-csi
 description: The CSI driver of ClaudeFS
-version: 0.4.0
+version: 0.5.0
 kubeVersion: ">=1.26.0-0"
