@@ -6,6 +6,7 @@
 #include "events/history.h"
 #include "events/operations.h"
 #include "manage/core/quota_admin.h"
+#include "manage/core/tenant_admin.h"
 #include "manage/local/owner_names.h"
 #include "manage/quota_paths.h"
 #include "manage/reports/event_report.h"
@@ -105,11 +106,15 @@ runtime::Task<Result<std::vector<events::Event>>> soft_quota_events(Context* con
       rows.push_back(co_await read_soft_excess(context->router, each.subject, names));
   (void)co_await add_quota_paths(context, &rows).result();  // better an inode number than no alert
   co_await add_owner_names(context->env, rows);
+  const std::map<VolumeId, VolumeOwner> tenants = co_await TenantAdmin{context->router}.owners();
   std::vector<events::Event> out;
   for (auto row = rows.begin(); const SoftRow& each : due) {
     const bool is_over = each.over_since != meta::Hlc{};
     events::Topic topic{kSoftQuotaAlert, events::Severity::warning};
     topic.volume = names[each.subject.volume];
+    // A tenant assigns its own UIDs, so the servers' user of that number may be a stranger.
+    if (is_over && tenants.contains(each.subject.volume) && row->contains("owner"))
+      (*row)["owner"].erase("user_name");
     topic.object = is_over ? soft_quota_object(*row) : each.alert.subject;
     const std::string label = soft_quota_label(topic.object, topic.volume);
     topic.text = is_over ? soft_quota_alert(label, *row++) : label + " is no longer over a soft limit";

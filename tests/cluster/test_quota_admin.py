@@ -26,8 +26,8 @@ def report(pg, volume, *options):
     return json.loads(quota(pg, "report", "--volume", volume, "--json", *options).out)
 
 
-def open_volume(pg, name):
-    top = Path(new_volume(pg, name))
+def open_volume(pg, name, *policy):
+    top = Path(new_volume(pg, name, *policy))
     top.chmod(0o777)
     return top
 
@@ -172,6 +172,22 @@ def alerts(pg):
         check("directory" in page and ("genome" in page) == (role == "operator"), f"the {role} sees {page}")
 
 
+def tenant_alerts(pg):
+    """The servers' user with the UID of a tenant's user must not learn the tenant's paths."""
+    admin(pg, "tenant", "create", "guests")
+    top, mails = open_volume(pg, "guest", "tenant=guests"), Path(pg.work, "mails")
+    (top / "merger").mkdir()
+    os.chown(top / "merger", pwd.getpwnam("nobody").pw_uid, -1)
+    quota(pg, "set", "--directory", top / "merger", "--soft-inodes", 1)
+    (top / "merger/data").touch()
+
+    def recipients():
+        return [mail.name for mail in mails.iterdir() if mail.is_file() and "/merger" in mail.read_text()]
+
+    wait_for(recipients, 240, "the alert", 1)
+    check(recipients() == ["others"], f"the alert went to {recipients()}")
+
+
 def run(context):
     if os.geteuid() != 0:
         raise Skip("other users need root")
@@ -180,7 +196,7 @@ def run(context):
     pg.variables = {"CLAUDEFS_ALERT_COMMAND": f"cat >> '{context.work}/mails/'${{CLAUDEFS_OWNER:-others}}"}
     pg.up().admit_older_clients()
     pg.wait_level()
-    for step in (defaults, older_mounts, imports, volumes, many_users, alerts):
+    for step in (defaults, older_mounts, imports, volumes, many_users, alerts, tenant_alerts):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=500)
     pg.fsck()
