@@ -117,7 +117,7 @@ Lender::Lent* Lender::find_current(InodeId inode, const std::shared_ptr<const Lo
   return nullptr;
 }
 
-// True if opens, reads and closes of the file would only need books kept.
+// True if opens, reads and closes of the file need no RPC.
 bool Lender::is_plain(const Inode& inode) const {
   if (inode.type != FileType::regular || inode.nlink == 0 || state_.held.needs(inode.id)) return false;
   const FilePtr file = state_.files.find(inode.id);
@@ -460,7 +460,7 @@ void Lender::extend_trust() {
   }
 }
 
-// Unused loans expire with the trust that they have. Until then, may_lend() is checked regularly.
+// Unused loans expire with their lease. Until then, may_lend() is checked regularly.
 Task<void> Lender::watch() {
   runtime::Instant extended{};
   while (table_ != nullptr && !state_.stopping.is_set()) {

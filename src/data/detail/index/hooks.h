@@ -9,7 +9,7 @@
 
 namespace claudefs::data {
 
-// True for one chunk in 16. A hash, its stem and its homed names agree.
+// True for one chunk in 16. All forms of a chunk ID give the same result.
 inline bool is_hook(const codec::ChunkHash& hash) { return static_cast<u8>(hash.bytes[8]) % 16 == 0; }
 
 // Among so many chunks without a hook, the one with the smallest stem serves as one.
