@@ -1,4 +1,4 @@
-"""The site that the manual speaks of, in namespaces: the node host1, its /etc/claudefs, users, and further machines."""
+"""The site that the manual speaks of, in namespaces: its nodes, /etc/claudefs, users, and further machines."""
 import contextlib
 import json
 import os
@@ -10,7 +10,8 @@ from typing import Any
 from lib import (Done, call, check, claudefs, clean_environment, enter_own_mounts, enter_own_network,
                  is_at_newest_level, must, tail, wait_for)
 
-HOST1 = "10.1.0.1"
+HOSTS = {f"host{number}": f"10.1.0.{number}" for number in (1, 2, 3)}
+HOST1 = HOSTS["host1"]
 USERS = {"alice": 61001, "bob": 61002}
 
 
@@ -19,10 +20,25 @@ def claudefs_mounts(pid: int) -> list[str]:
     return [fields[1] for fields in reversed(table) if fields[2] == "fuse.claudefs"]
 
 
+def overlay(path: str) -> None:
+    upper = "/run/" + Path(path).name
+    for directory in (upper, upper + ".work"):
+        os.mkdir(directory)
+    must(["mount", "-t", "overlay", "-o", f"lowerdir={path},upperdir={upper},workdir={upper}.work", "own", path])
+
+
+def connect(one: list[str], its_address: str, other: list[str], other_address: str, link: str) -> None:
+    """Lays a cable between two machines, each given by the words that run a command on it."""
+    must([*one, "ip", "link", "add", link, "type", "veth", "peer", "name", link, "netns", other[other.index("-t") + 1]])
+    for side, own, peer in ((one, its_address, other_address), (other, other_address, its_address)):
+        must([*side, "sh", "-ec", f"ip address add {own} peer {peer} dev {link}; "
+                                  f"ip link set {link} up; ip link set lo up"])
+
+
 class Site:
     """Moves this process to host1. Nothing outside `work` changes for the rest of the machine."""
 
-    def __init__(self, work: str):
+    def __init__(self, work: str, nodes: int = 1):
         self.work = Path(work)
         enter_own_network()
         outside = os.readlink("/proc/self/ns/mnt")
@@ -31,9 +47,12 @@ class Site:
         self.environment = clean_environment(work)
         self.environment["PATH"] = f"{self.install_program()}:{os.environ['PATH']}"
         self.own_directories()
-        must(["ip", "address", "add", HOST1, "dev", "lo"])
-        self.command("cluster", "init", "--node", "1=host1:7700", "--shards", 4, "--out", "/etc/claudefs/cluster.toml")
-        self.start_node()
+        for address in list(HOSTS.values())[:max(nodes, 1)]:
+            must(["ip", "address", "add", address, "dev", "lo"])
+        self.nodes: list[subprocess.Popen[bytes]] = []
+        if nodes:
+            self.create_cluster(nodes)
+            self.start_nodes(nodes)
 
     def install_program(self) -> Path:
         """With `work` in their command lines, its processes are found and ended after a failure."""
@@ -46,19 +65,22 @@ class Site:
     def own_directories(self) -> None:
         for path in ("/mnt", "/srv", "/run"):
             must(["mount", "-t", "tmpfs", "-o", "mode=755", "own", path])
-        for path in ("/run/etc", "/run/etc.work"):
-            os.mkdir(path)
-        must(["mount", "-t", "overlay", "-o", "lowerdir=/etc,upperdir=/run/etc,workdir=/run/etc.work", "own", "/etc"])
+        overlay("/etc")
         must(["mount", "--mkdir", "-t", "tmpfs", "-o", "mode=755", "own", "/etc/claudefs"])
-        Path("/etc/hosts").write_text(f"127.0.0.1 localhost\n{HOST1} host1\n")
+        Path("/etc/hosts").write_text("127.0.0.1 localhost\n" + "".join(f"{HOSTS[name]} {name}\n" for name in HOSTS))
         for file, rest in (("/etc/passwd", "{id}:{id}::/mnt/home/{name}:/bin/sh"), ("/etc/group", "{id}:")):
             kept = [line for line in Path(file).read_text().splitlines() if line.split(":")[0] not in USERS]
             added = [f"{name}:x:{rest.format(id=number, name=name)}" for name, number in USERS.items()]
             Path(file).write_text("\n".join(kept + added) + "\n")
 
-    def start_node(self) -> None:
-        self.node = subprocess.Popen(["claudefs", "server", "--node", "1", "--data", self.work / "data",
-                                      "--size", "2GiB", "--log-file", self.work / "host1.log"], env=self.environment)
+    def create_cluster(self, nodes: int) -> None:
+        members = [f"--node={number}=host{number}:7700" for number in range(1, nodes + 1)]
+        self.command("cluster", "init", *members, "--shards", 4, "--out", "/etc/claudefs/cluster.toml")
+
+    def start_nodes(self, nodes: int) -> None:
+        self.nodes = [subprocess.Popen(["claudefs", "server", "--node", str(n), "--data", self.work / f"data{n}",
+                                        "--size", "2GiB", "--log-file", self.work / f"host{n}.log"],
+                                       env=self.environment) for n in range(1, nodes + 1)]
         wait_for(lambda: is_at_newest_level(self.command("status").out), 90, "the newest level", 0.5)
         self.command("status", "--wait", "healthy")
 
@@ -85,10 +107,7 @@ class Site:
                               stdout=subprocess.PIPE) as machine:
             check(machine.stdout and machine.stdout.readline() == b"up\n", f"{name} does not boot")
             on, link = ["nsenter", "-t", str(machine.pid), "-m", "-n", "-u"], f"to{machine.pid}"
-            must(["ip", "link", "add", link, "type", "veth", "peer", "name", "eth0", "netns", machine.pid])
-            for side, device, own, peer in (([], link, HOST1, address), (on, "eth0", address, HOST1)):
-                must([*side, "sh", "-ec", f"ip address add {own} peer {peer} dev {device}; "
-                                          f"ip link set {device} up; ip link set lo up"])
+            connect([], HOST1, on, address, link)
             try:
                 yield on
             finally:
@@ -99,5 +118,7 @@ class Site:
         try:
             self.unmount_all(os.getpid(), [])
         finally:
-            self.node.terminate()
-            self.node.wait(60)
+            for node in self.nodes:
+                node.terminate()
+            for node in self.nodes:
+                node.wait(60)

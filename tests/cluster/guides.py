@@ -4,6 +4,11 @@ A block is indented by four spaces, or fenced with no language or `sh`. A commen
 
     <!-- on: NAME -->         it runs on that machine, not on the default one
     <!-- not run: REASON -->  it is left out
+
+So can a comment at the end of a command:
+
+    # fails: MESSAGE          it must fail, and print that
+    # until Ctrl-C            it is interrupted after three seconds
 """
 import re
 import shlex
@@ -45,6 +50,13 @@ def sections(page: str) -> dict[str, list[Block]]:
     return found
 
 
+def typed(script: str) -> str:
+    """Adds what the comments at the ends of its lines ask for."""
+    script = re.sub(r"(?m)^(.*\S) +# until Ctrl-C$", r"timeout -s INT 3 \1 || [ $? = 124 ]", script)
+    return re.sub(r"(?m)^(.*\S) +# fails: (.+)$",
+                  lambda line: f"said=$(! {line[1]} 2>&1); grep -F {shlex.quote(line[2])} <<< $said", script)
+
+
 def step_name(heading: str) -> str:
     return re.sub(r"\W+", "_", heading.lower()).strip("_")
 
@@ -74,6 +86,6 @@ class Reader:
         saved = shlex.quote(str(state))
         script = (f"cd {shlex.quote(str(self.directory))}; . {saved}; set -aeE -o pipefail\n"
                   "trap 'echo \"this failed: $BASH_COMMAND\" >&2' ERR\n"
-                  f"{block.script}\n"
+                  f"{typed(block.script)}\n"
                   f"{{ export -p; printf 'cd %q\\n' \"$PWD\"; }} > {saved}\n")
         return call([*prefix, "bash", "-c", script], limit, env=self.environment)
