@@ -1,7 +1,6 @@
-// The shards of a node with several data disks, as one store. Each shard lies on one disk. A new one goes to
-// the disk of which the largest share is free. A disk that fails is taken out alone: nothing new goes to it,
-// and what it holds does not count as held any more, so that it is made anew. It is still read where that
-// works.
+// The shards of a node with several data disks, as one store. Each shard lies on one disk. New ones are
+// spread by free space and queue depth. A disk that fails is taken out alone: nothing new goes to it, and
+// what it holds does not count as held any more, so that it is made anew. It is still read where that works.
 #pragma once
 
 #include <memory>

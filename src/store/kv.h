@@ -104,6 +104,7 @@ struct RocksOptions {
   u64 cache_bytes = 64u << 20;
   u64 write_buffer_bytes = 16u << 20;
   int background_jobs = 2;  // flushes and compactions at once
+  int open_tables = 512;
 };
 // Errors: corrupt (names the directory and says how to make the node anew), io_error, locked.
 Result<std::unique_ptr<Kv>> open_rocks(runtime::Env& env, const std::string& directory,

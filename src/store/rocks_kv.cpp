@@ -114,7 +114,7 @@ rocksdb::Options options_for(const RocksOptions& wanted) {
   options.level_compaction_dynamic_level_bytes = true;
   options.compression = lz4_or_none();
   options.max_background_jobs = wanted.background_jobs;
-  options.max_open_files = 512;
+  options.max_open_files = wanted.open_tables;
   options.skip_stats_update_on_db_open = true;
   options.bytes_per_sync = 1_MiB;  // so that a compaction does not end with a storm of writes
   options.paranoid_checks = true;

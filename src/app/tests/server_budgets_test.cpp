@@ -11,7 +11,7 @@ namespace {
 
 TEST(ServerBudgets, FollowTheHardware) {
   const store::RocksOptions large = rocks_budget({512_GiB, 64, 15'000_GiB}, 0);
-  EXPECT_EQ(large.cache_bytes, 16_GiB);
+  EXPECT_EQ(large.cache_bytes, 32_GiB);
   EXPECT_EQ(large.write_buffer_bytes, 256_MiB);
   EXPECT_EQ(large.background_jobs, 16);
   EXPECT_EQ(rocks_budget({4_GiB, 64, 15'000_GiB}, 0).cache_bytes, 256_MiB);
@@ -19,6 +19,13 @@ TEST(ServerBudgets, FollowTheHardware) {
   EXPECT_EQ(small.cache_bytes, 64_MiB);
   EXPECT_EQ(small.write_buffer_bytes, 16_MiB);
   EXPECT_EQ(small.background_jobs, 2);
+}
+
+TEST(ServerBudgets, HoldTheFiltersAndTablesOfATerabyte) {
+  const store::RocksOptions rocks = rocks_budget({512_GiB, 64, 2'000_GiB, 524'288}, 0);
+  EXPECT_GT(rocks.cache_bytes, 24_GiB) << "twice the filters";
+  EXPECT_GT(static_cast<u64>(rocks.open_tables) * rocks.write_buffer_bytes, 1'500_GiB);
+  EXPECT_EQ(rocks_budget({512_GiB, 64, 2'000_GiB, 4096}, 0).open_tables, 1024) << "connections need the rest";
 }
 
 TEST(ServerBudgets, AnExplicitCacheAlsoBoundsTheWriteBuffers) {

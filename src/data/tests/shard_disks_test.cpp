@@ -40,26 +40,37 @@ struct Rig {
   std::unique_ptr<ShardDisks> shards;
 };
 
-TEST(ShardDisks, NewOnesGoWhereTheLargestShareIsFree) {
+TEST(ShardDisks, NewOnesAreSpreadByFreeSpace) {
   Rig rig;
   rig.disks[2]->capacity = 2'000'000;
-  for (u64 n = 0; n < 400; ++n) ASSERT_TRUE(rig.write(n).has_value());
+  for (u64 n = 0; n < 2000; ++n) ASSERT_TRUE(rig.write(n).has_value());
   for (std::size_t i = 0; i < 3; ++i)
-    EXPECT_NEAR(static_cast<double>(rig.disks[i]->shards.size()), i == 2 ? 200 : 100, 2) << i;
-  EXPECT_EQ(rig.shards->used_bytes(), 400'000u);
+    EXPECT_NEAR(static_cast<double>(rig.disks[i]->shards.size()), i == 2 ? 1000 : 500, 60) << i;
+  EXPECT_EQ(rig.shards->used_bytes(), 2'000'000u);
   EXPECT_EQ(rig.shards->capacity_bytes(), 4'000'000u);
-  EXPECT_EQ(rig.shards->list().size(), 400u);
+  EXPECT_EQ(rig.shards->list().size(), 2000u);
+  for (u64 n = 2000; n < 4000; ++n) ASSERT_TRUE(rig.write(n).has_value()) << "all space can be used";
+}
+
+TEST(ShardDisks, ANewOneDoesNotTakeAllWrites) {
+  Rig rig(8);
+  for (u64 n = 0; n < 3500; ++n) rig.disks[n % 7]->shards[key(n)] = std::string(1000, 'a');
+  for (u64 n = 3500; n < 3900; ++n) ASSERT_TRUE(rig.write(n).has_value());
+  EXPECT_GT(rig.disks[7]->shards.size(), 400u / 8) << "it catches up";
+  EXPECT_LT(rig.disks[7]->shards.size(), 400u * 3 / 10);
 }
 
 TEST(ShardDisks, OneThatFailsIsTakenOutAlone) {
   Rig rig;
   for (u64 n = 0; n < 30; ++n) ASSERT_TRUE(rig.write(n).has_value());
+  const std::size_t lost = rig.disks[1]->shards.size();
+  ASSERT_GT(lost, 0u);
   rig.disks[1]->write_error = Errc::io_error;
   for (u64 n = 30; n < 60; ++n) ASSERT_TRUE(rig.write(n).has_value()) << "another disk takes it";
   EXPECT_TRUE(rig.shards->fault(1).contains("/disk1 failed a write")) << rig.shards->fault(1);
   EXPECT_TRUE(rig.shards->fault(0).empty() && rig.shards->fault(2).empty());
   EXPECT_EQ(rig.shards->capacity_bytes(), 2'000'000u);
-  EXPECT_EQ(rig.shards->list().size(), 50u);
+  EXPECT_EQ(rig.shards->list().size(), 60 - lost);
   for (u64 n = 0; n < 60; ++n) {
     EXPECT_EQ(rig.shards->contains(key(n)), rig.disk_of(n) != 1) << "what it held must be made anew";
     EXPECT_TRUE(rig.read(n).has_value()) << "it is still read where that works";

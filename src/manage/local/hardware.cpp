@@ -1,5 +1,6 @@
 #include "manage/local/hardware.h"
 
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -75,6 +76,7 @@ Hardware probe_hardware() {
       std::min(cgroup_limit("cpu.max"), cgroup1_limit("cpu", "cpu.cfs_quota_us", "cpu.cfs_period_us"));
   hardware.cores =
       static_cast<unsigned>(std::max<u64>(std::min<u64>(runtime::usable_cpus().size(), quota), 1));
+  if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0) hardware.descriptors = files.rlim_cur;
   return hardware;
 }
 

@@ -10,7 +10,8 @@ namespace claudefs::manage {
 struct Hardware {
   u64 memory = 0;  // that this process may use
   unsigned cores = 1;
-  u64 metadata_disk = 0;  // that the node may use of the disk with its metadata
+  u64 metadata_disk = 0;   // that the node may use of the disk with its metadata
+  u64 descriptors = 1024;  // that this process may have open
 };
 
 // The least limit of this process's cgroup (version 2) and its ancestors. A quota is divided by its period.

@@ -32,7 +32,7 @@ class UnderWay {
 
 class ShardDisksImpl final : public ShardDisks {
  public:
-  ShardDisksImpl(runtime::Env& env, std::vector<Disk> disks) {
+  ShardDisksImpl(runtime::Env& env, std::vector<Disk> disks) : random_(env.random()) {
     for (Disk& disk : disks)
       disks_.push_back(
           std::make_unique<One>(std::move(disk.shards), DiskHealth(env, "its data disk " + disk.name)));
@@ -182,9 +182,9 @@ class ShardDisksImpl final : public ShardDisks {
  private:
   struct One {
     One(std::unique_ptr<store::ShardStore> s, DiskHealth h) : shards(std::move(s)), health(std::move(h)) {}
-    double free_share() const {
-      const double capacity = static_cast<double>(shards->capacity_bytes());
-      return capacity == 0 ? -1 : 1 - static_cast<double>(shards->used_bytes() + *under_way) / capacity;
+    u64 free_bytes() const {
+      const u64 capacity = shards->capacity_bytes();
+      return capacity - std::min(capacity, shards->used_bytes() + *under_way);
     }
     std::unique_ptr<store::ShardStore> shards;
     DiskHealth health;
@@ -205,18 +205,37 @@ class ShardDisksImpl final : public ShardDisks {
         if (disk->health.sound() == is_sound && disk->shards->contains(key)) out.push_back(disk.get());
     return out;
   }
+  // Weighted by free space, so that all disks become full at the same time. Null if all are full.
+  One* draw(const std::vector<One*>& disks) {
+    u64 total = 0;
+    for (const One* disk : disks) total += disk->free_bytes();
+    if (total == 0) return nullptr;
+    u64 point = random_.between(0, total - 1);
+    for (One* disk : disks) {
+      if (point < disk->free_bytes()) return disk;
+      point -= disk->free_bytes();
+    }
+    return nullptr;
+  }
+  // Of two different disks, the one with the shorter queue. So an empty or slow one does not set the pace.
+  One* choose(std::vector<One*> disks) {
+    One* const first = draw(disks);
+    if (first == nullptr || *first->under_way == 0) return first;
+    std::erase(disks, first);
+    One* const second = draw(disks);
+    return second != nullptr && *second->under_way < *first->under_way ? second : first;
+  }
   // The disk that has the shard comes first: it knows a retry, and replaces a damaged one.
-  std::vector<One*> in_order_for(ShardKey key) const {
-    const std::vector<One*> disks = sound();
-    std::vector<std::pair<double, std::size_t>> order;
-    for (std::size_t i = 0; i < disks.size(); ++i)
-      order.emplace_back(disks[i]->shards->contains(key) ? -2 : -disks[i]->free_share(), i);
-    std::ranges::sort(order);
-    std::vector<One*> out;
-    for (const auto& [room, disk] : order) out.push_back(disks[disk]);
-    return out;
+  std::vector<One*> in_order_for(ShardKey key) {
+    std::vector<One*> disks = sound();
+    std::ranges::stable_sort(disks, std::greater(), &One::free_bytes);
+    auto first = std::ranges::find_if(disks, [key](const One* disk) { return disk->shards->contains(key); });
+    if (first == disks.end()) first = std::ranges::find(disks, choose(disks));
+    if (first != disks.end()) std::rotate(disks.begin(), first, first + 1);
+    return disks;
   }
 
+  runtime::Random& random_;
   std::vector<std::unique_ptr<One>> disks_;
 };
 
