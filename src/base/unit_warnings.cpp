@@ -43,7 +43,8 @@ std::string fraction_warning(std::string_view size) {
   std::string_view unit = size;
   const double number = take_leading_number(unit);
   if (!unit.empty() || number <= 0 || number >= kPlausibleBytes || number == std::floor(number)) return "";
-  return fmt::format("{0} means {1} bytes: add a unit, such as {0}GiB", size, std::round(number));
+  return fmt::format("{0} means {1} bytes{2}: add a unit, such as {0}GiB", size, std::round(number),
+                     number < 0.5 ? ", which removes a limit" : "");
 }
 
 }  // namespace claudefs

@@ -36,13 +36,6 @@ bool apply_prefix(Quantity& quantity, double base) {
   return true;
 }
 
-// 0 often means "no limit", which a small number must not turn into.
-Result<u64> round_quantity(double number, std::string_view text, std::string_view least) {
-  if (number == 0 || number >= 0.5) return static_cast<u64>(std::llround(number));
-  return fail(Errc::invalid_argument,
-              fmt::format("'{}' is less than {}; check its unit, or write 0", text, least));
-}
-
 struct TimeUnit {
   std::string_view symbol, abbreviation, word;  // the last two may have a plural s
   double microseconds;
@@ -66,7 +59,7 @@ Result<u64> parse_size(std::string_view text) {
     if (apply_prefix(*size, 1024) && size->unit.starts_with('i')) size->unit.erase(0, 1);
     const std::string& unit = size->unit;
     if ((unit.empty() || unit == "b" || unit == "byte" || unit == "bytes") && size->number < kMaxQuantity)
-      return round_quantity(size->number, text, "one byte");
+      return static_cast<u64>(std::llround(size->number));
   }
   return fail(Errc::invalid_argument,
               fmt::format("'{}' is no size; write bytes, or a number with K, M, G or T: 10GiB", text));
@@ -79,7 +72,7 @@ Result<u64> parse_count(std::string_view text) {
   if (std::optional<Quantity> count = split_quantity(text);
       count && apply_prefix(*count, 1000) && count->unit.empty() && count->number < kMaxQuantity &&
       std::abs(count->number - std::round(count->number)) < 1e-3)
-    return round_quantity(count->number, text, "one");
+    return static_cast<u64>(std::llround(count->number));
   return fail(Errc::invalid_argument,
               fmt::format("'{}' is not a count; write a whole number such as 1000, 500k or 2M", text));
 }
@@ -93,8 +86,7 @@ Result<std::chrono::microseconds> parse_duration(std::string_view text) {
   if (unit == nullptr || time->number * unit->microseconds >= kMaxQuantity)
     return fail(Errc::invalid_argument,
                 fmt::format("'{}' is not a duration; write one such as 90s, 30m, 12h, 7d, 2w or 1y", text));
-  TRY_ASSIGN(const u64 rounded, round_quantity(time->number * unit->microseconds, text, "a microsecond"));
-  return std::chrono::microseconds(rounded);
+  return std::chrono::microseconds(std::llround(time->number * unit->microseconds));
 }
 
 Result<u64> parse_seconds(std::string_view text) {

@@ -210,7 +210,6 @@ def doubtful_values(pg: Playground) -> None:
     admin(pg, "volume", "set", "monthly", "snapshots=off")
     check("not bits" in admin(pg, "qos", "set", "--volume", "monthly", "--max-read", "1Gb/s").err, "no warning")
     check(listed(pg, "qos")["monthly"]["max_read"] == 1 << 30, "1Gb/s has changed its meaning")
-    refused(pg, "less than one byte", "quota", "set", "--volume", "monthly", "--bytes", "0.4")
     said = admin(pg, "alert", "silence", "--kind", "node_dwon", "--for", "1m").err
     check(said.count("\n") == 1 and "did you mean node_down?" in said, f"a mistyped kind gets {said!r}")
     empty = Path(pg.work, "empty")

@@ -202,7 +202,7 @@ def chargeback(pg: Playground) -> None:
     Path(project, "data").write_bytes(os.urandom(1 << 20))
     Path(top, "data").write_bytes(os.urandom(3 << 20))
     os.chown(project / "data", 0, GROUP)
-    must(["sync", "-f", top])
+    must(["sync", project / "data", top / "data"])
     groups = json.loads(admin(pg, "report", "groups", top, "--fresh", "--json").out)["rows"]
     check([(row["gid"], row["size"]) for row in groups] == [(0, 3 << 20), (GROUP, 1 << 20)], f"groups: {groups}")
     check(admin(pg, "find", top, "--group", str(GROUP)).out == f"{project}/data\n", "find --group")

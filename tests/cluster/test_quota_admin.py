@@ -116,7 +116,7 @@ def volumes(pg):
     said = quota(pg, "set", "--user", 60001, "--bytes", "1GiB", where=top)
     check("volume 'default'" in said.err and "--volume other" in said.err, f"it does not name the volume: {said.err}")
     said = quota(pg, "set", "--user", 60001, "--bytes", "0.4", "--json")
-    check(said.err.count("removes the limit") == 1 and json.loads(said.out)[0]["limit_bytes"] == 0,
+    check(said.err.count("removes a limit") == 1 and json.loads(said.out)[0]["limit_bytes"] == 0,
           f"0.4: {said.out}{said.err}")
     check("user 60001 in volume 'default'" in quota(pg, "clear", "--user", 60001).out,
           "`clear` does not name the volume")

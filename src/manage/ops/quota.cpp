@@ -2,9 +2,7 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <atomic>
 #include <cerrno>
-#include <charconv>
 #include <cstdio>
 #include <map>
 
@@ -97,20 +95,6 @@ Result<void> choose_quota_subject(Console& console, Call& call) {
       call.body.update({{"kind", option}, {"id", std::to_string(id)}});
     }
   return {};
-}
-
-// Releases have rounded a fraction of a byte to 0.
-Result<u64> parse_byte_limit(const Argument& argument, std::string_view text) {
-  double number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size() || !(number > 0 && number < 0.5))
-    return parse_size(text);
-  static std::atomic_flag has_warned;  // a command line is parsed twice
-  if (!has_warned.test_and_set())
-    fmt::print(stderr,
-               "claudefs: warning: {0} {1} is 0 bytes, which removes the limit; did you mean {1}TiB?\n",
-               argument.spelling, text);
-  return 0;
 }
 
 Result<void> prepare_quota_change(Console& console, Call& call) {
@@ -319,9 +303,12 @@ constexpr std::size_t kMaxSpaceVolumes = 100;
 constexpr std::size_t kMaxSpaceOwners = 30;  // of each kind in each volume
 
 Json largest_first(Json items, std::size_t max = SIZE_MAX) {
-  std::vector<std::pair<i64, std::size_t>> order;  // ties need an order too, or pages could overlap
-  for (const Json& item : items) order.emplace_back(-item["bytes"].get<i64>(), order.size());
-  std::ranges::sort(order);
+  std::vector<std::pair<i64, std::size_t>> order;
+  for (const Json& item : items) order.emplace_back(item["bytes"].get<i64>(), order.size());
+  // Ties need an order too, or pages could overlap.
+  std::ranges::sort(order, [&items](const auto& a, const auto& b) {
+    return a.first != b.first ? a.first > b.first : items[a.second] < items[b.second];
+  });
   order.resize(std::min(order.size(), max));
   Json sorted = Json::array();
   for (const auto& [bytes, at] : order) sorted.push_back(std::move(items[at]));
@@ -438,10 +425,9 @@ void add_quota_operations(Table& table) {
       arg::text("path", "of a directory; its first quota waits until its contents are counted")
           .request_only()};
   const Arguments limits = {
-      arg::size("--bytes", "hard limit, such as 10GiB").named("limit_bytes").parsed_by(parse_byte_limit),
+      arg::size("--bytes", "hard limit, such as 10GiB").named("limit_bytes"),
       arg::count("--inodes", "hard limit on files, directories and links").named("limit_inodes"),
-      arg::size("--soft-bytes", "limit that may be exceeded for the grace period")
-          .parsed_by(parse_byte_limit),
+      arg::size("--soft-bytes", "limit that may be exceeded for the grace period"),
       arg::count("--soft-inodes", "the same for files, directories and links"),
       arg::decimal("--grace-days", "how long a soft limit may be exceeded (7)")
           .in("days")

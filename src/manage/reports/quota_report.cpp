@@ -142,7 +142,10 @@ runtime::Task<Result<std::string>> answer_quota(runtime::Env& env, client::FileS
       return row.first.kind == QuotaKind::group && says_nothing(row.second);
     });
   nlohmann::json rows = quota_rows({std::move(table), {}}, {{at.volume, files.volume().name}});
-  for (nlohmann::json& row : rows) row.erase("limits_from");  // clients get only the limits in force
+  for (nlohmann::json& row : rows) {
+    row.erase("limits_from");  // clients get only the limits in force, and no tenant's name
+    if (row["kind"] == "tenant") row["tenant_name"] = "";
+  }
   co_await add_paths_above(files, caller, question.path, rows);
   co_await add_owner_names(env, rows);
   co_return question.json ? json_text(rows) + "\n" : quotas_to_text(rows);

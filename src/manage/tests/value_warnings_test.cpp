@@ -42,13 +42,7 @@ TEST(ValueWarnings, BytesThatMayBeBitsOrLackTheirUnit) {
   EXPECT_EQ(warning("tenant set", "bytes", "1.5"), "1.5 means 2 bytes: add a unit, such as 1.5GiB");
   for (const char* size : {"1.5T", "10Gb", "1073741824.5", "100", "0"})
     EXPECT_EQ(warning("tenant set", "bytes", size), "") << size;
-}
-
-TEST(ValueWarnings, NoSmallNumberBecomesNoLimit) {
-  EXPECT_FALSE(parse_argument(argument_of("tenant set", "bytes"), "0.4"));
-  EXPECT_FALSE(parse_argument(argument_of("tenant set", "inodes"), "0.0000001k"));
-  EXPECT_FALSE(parse_argument(argument_of("qos set", "p99"), "0.4us"));
-  EXPECT_EQ(parse_argument(argument_of("tenant set", "bytes"), "0.0").value(), 0);
+  EXPECT_TRUE(warning("tenant set", "bytes", "0.4").contains("removes a limit"));
 }
 
 TEST(ValueWarnings, KindsThatNothingHas) {
