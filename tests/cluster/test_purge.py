@@ -33,7 +33,7 @@ def fill(top: Path, *names: str) -> None:
     for name in names:
         Path(top, name).parent.mkdir(parents=True, exist_ok=True)
         Path(top, name).write_text("content")
-    must(["sync", "-f", top])
+    must(["sync", top, *(top / name for name in names)])
 
 
 def refusals(pg: Playground) -> None:
