@@ -121,7 +121,7 @@ auto SharedDirectoryJob::turn(Program* self) -> Task<void> {
   co_await stat(self);
   const u64 choice = self->random.between(0, 99);
   if (choice < 2) co_return co_await list(self).result();
-  if (choice < 20) co_return co_await claim(self).result();
+  if (choice < (is_contested() ? 50 : 20)) co_return co_await claim(self).result();
   if (choice < 40 && !self->own.empty()) co_return co_await remove(self).result();
   if (choice < 50 && serial_ > 4) {
     co_await look_up(self, fmt::format("f{}", serial_ + 1 - self->random.between(0, 4)));
@@ -203,6 +203,7 @@ auto SharedDirectoryJob::claim(Program* self) -> Task<void> {
   if (was_contested && is_contested()) {
     excuse.clear();
     ++contested_claims_;
+    promised_[name] = !by_unlink;
     if (self->random.chance(300'000)) self->machine.node->pause(15s);
   }
   if (const auto [first, is_first] = winners_.emplace(name, excuse); !is_first) {
@@ -215,6 +216,7 @@ auto SharedDirectoryJob::claim(Program* self) -> Task<void> {
 auto SharedDirectoryJob::list(Program* self) -> Task<void> {
   client::FileSystem& files = self->files();
   const u64 began = ++clock_;
+  const std::map<std::string, bool> promised = promised_;
   const client::HandleId handle = co_await files.open_directory(directory_);
   std::set<std::string> seen;
   Result<client::DirectoryPage> page;
@@ -226,6 +228,9 @@ auto SharedDirectoryJob::list(Program* self) -> Task<void> {
   files.release_directory(handle);
   if (!page) co_return fail(page.error());
   for (const auto& [name, file] : files_) judge(name, seen.contains(name), began);
+  for (const auto& [name, exists] : promised)
+    if (seen.contains(name) != exists)
+      suspicions_.push_back({{}, "the claim of " + name + " was taken back"});
   co_return Result<void>();
 }
 

@@ -82,6 +82,7 @@ class SharedDirectoryJob {
   std::map<std::string, File> files_;
   std::map<std::string, std::vector<Author>> winners_;  // with the session whose end would excuse another
   std::map<u64, meta::Time> settled_;                   // the mtime after each burst
+  std::map<std::string, bool> promised_;  // whether the name exists, after a claim that nothing may undo
   Change last_turn_;
   u64 turns_ = 0;              // changes in quick succession, each by another program than the one before
   bool has_failures_ = false;  // a change may be applied at any time

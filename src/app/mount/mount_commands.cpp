@@ -81,6 +81,7 @@ search::Task<search::ResultPage> search_for_user(Mount& mount, AskedMount asked)
   search::QueryRequest& request = *asked.question.search;
   request.volume = mount.client->files().volume().id;
   request.caller = asked.caller;
+  request.query.gid = asked.question.search_gid;
   if (mount.options.squash_root) meta::squash(request.caller);
   co_return co_await search::fetch_page(mount.client->rpc(), mount.client->router(), std::move(request));
 }

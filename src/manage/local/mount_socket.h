@@ -32,6 +32,15 @@ struct TraceAnswer {
   static auto fields(auto& self) { return field_list(self.supported, self.traces, self.open, self.dropped); }
 };
 
+// Fields follow it, so it cannot grow with search::Query.
+struct MountSearch : search::QueryRequest {
+  static auto fields(auto& self) {
+    auto& query = self.query;
+    return field_list(self.volume, self.caller, self.position, query.kind, query.sql, query.path, query.name,
+                      query.type, query.uid, query.min_size, query.days, query.depth, query.limit,
+                      query.fresh);
+  }
+};
 struct MountQuestion {     // fields are only ever appended: the two processes may be of different releases
   bool hand_over = false;  // else `quota` or `flash`, if that is asked, or `trash`
   TrashQuestion trash;
@@ -41,14 +50,15 @@ struct MountQuestion {     // fields are only ever appended: the two processes m
   bool supports_idmap = false;     // with `hand_over`: the new process can serve requests without a uid
   std::optional<u64> empty_trash;  // instead of `trash`: delete the entries older than so many milliseconds
   TraceRequest trace = TraceRequest::none;
-  std::optional<search::QueryRequest> search;  // the mount fills in the volume and the caller
-  bool supports_passthrough = false;           // with `hand_over`
-  bool survival = false;                       // instead of `quota`
-  std::optional<LocateQuestion> locate;        // instead of `quota`
+  std::optional<MountSearch> search;     // the mount fills in the volume and the caller
+  bool supports_passthrough = false;     // with `hand_over`
+  bool survival = false;                 // instead of `quota`
+  std::optional<LocateQuestion> locate;  // instead of `quota`
+  std::optional<u32> search_gid;         // with `search`
   static auto fields(auto& self) {
     return field_list(self.hand_over, self.trash, self.quota, self.flash, self.unmount, self.supports_idmap,
                       self.empty_trash, self.trace, self.search, self.supports_passthrough, self.survival,
-                      self.locate);
+                      self.locate, self.search_gid);
   }
 };
 struct MountAnswer {  // to a question of a user

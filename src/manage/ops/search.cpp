@@ -30,7 +30,7 @@ struct SearchFlags {
 using FetchPage = std::function<search::Task<search::ResultPage>(search::QueryRequest)>;
 
 search::Task<search::ResultPage> fetch_through_mount(MountedPath mounted, search::QueryRequest request) {
-  const MountQuestion question{.search = std::move(request)};
+  const MountQuestion question{.search = MountSearch{request}, .search_gid = request.query.gid};
   MountAnswer answer = co_await ask_behind_mount(mounted.mount, question);
   if (answer.search) co_return std::move(*answer.search);
   co_return fail(Errc::unsupported,
