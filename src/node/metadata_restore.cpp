@@ -52,8 +52,7 @@ class Restore {
     if (parts_.tier) co_await set_tier(*parts_.tier);
     if (!parts_.only_reads) co_await note_copies();
     if (!parts_.only_reads) co_await end_first_shard();
-    co_await for_all_shards("ending", &Restore::end);
-    co_return report_;
+    co_return co_await finish();
   }
 
  private:
@@ -90,7 +89,17 @@ class Restore {
     if (restored != found_.all.kept.end()) report_.at = restored->at;
     report_.bypassed_at = co_await newest_bypassed_by(found_.all.restored_from);
     report_.resumed = true;
+    co_return co_await finish();
+  }
+
+  // Messages between shards add to the index, and they arrive only when the restore has ended. It cannot be
+  // repeated then, so a later failure is only reported.
+  Task<Result<RestoreReport>> finish() {
     co_await for_all_shards("ending", &Restore::end);
+    if (parts_.only_reads) co_return report_;
+    parts_.progress("marking lost content", 0, 0);
+    const Result<void> marked = co_await data::mark_unrestored_chunks(parts_.env, parts_.router).result();
+    if (!marked) report_.unmarked = marked.error();
     co_return report_;
   }
 

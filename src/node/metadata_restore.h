@@ -31,10 +31,11 @@ struct RestoreReport {
   // Content that had not got to the store when the cluster was lost.
   u64 lost_segments = 0;
   u64 lost_bytes = 0;
-  u32 damaged_backups = 0;  // newer ones that were skipped
-  meta::Hlc complete_at{};  // of the newest complete backup, if the restored one is incomplete; else 0
-  meta::Hlc bypassed_at{};  // of the newest backup that the previous restore passed over; else 0
-  bool resumed = false;     // an earlier attempt did the work, so rows and losses were not counted
+  u32 damaged_backups = 0;        // newer ones that were skipped
+  meta::Hlc complete_at{};        // of the newest complete backup, if the restored one is incomplete; else 0
+  meta::Hlc bypassed_at{};        // of the newest backup that the previous restore passed over; else 0
+  bool resumed = false;           // an earlier attempt did the work, so rows and losses were not counted
+  std::optional<Error> unmarked;  // why lost chunks may lack their mark; `fsck --repair` adds it
 };
 // Afterwards all servers must be restarted. If it fails, it can be called again. Errors: not_found (the store
 // has no copy, or none of that time), access_denied (of another secret), not_empty (the new cluster has

@@ -131,6 +131,8 @@ Result<meta::Hlc> destroy_and_restore(Cluster& cluster) {
   if (!world.run_until([&] { return report.has_value(); }, kRestoredWithin))
     return fail(Errc::corrupt, "the metadata do not come back from the object store");
   if (!*report) return fail(Errc::corrupt, "the metadata cannot be restored: " + report->error().to_string());
+  if ((*report)->unmarked)
+    return fail(Errc::corrupt, "lost chunks cannot be marked: " + (*report)->unmarked->to_string());
   if ((*report)->lost_segments > lost_at_most)
     return fail(Errc::corrupt, fmt::format("{} segments with {} bytes are lost with the servers",
                                            (*report)->lost_segments, (*report)->lost_bytes));

@@ -43,6 +43,11 @@ void print_restore_report(const node::RestoreReport& report) {
         "Warning: this backup continues an earlier restore of an older state. For the changes that it "
         "left out, restore with --copy {}.\n",
         copy_time(report.bypassed_at));
+  if (report.unmarked)
+    fmt::print(
+        "Warning: run `claudefs fsck --repair` before anybody writes, or new files with lost content cannot "
+        "be read. Marking that content failed: {}\n",
+        report.unmarked->to_string());
   if (report.lost_segments == 0) return;
   fmt::print("{} of content had not got to the store yet, and are lost: `claudefs fsck` says more.\n",
              format_size(report.lost_bytes));

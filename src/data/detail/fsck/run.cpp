@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "cluster/ask_shards.h"
+#include "data/detail/index/deliveries.h"
 
 namespace claudefs::data {
 
@@ -13,27 +13,10 @@ u64 FsckReport::repaired() const {
   return static_cast<u64>(std::ranges::count_if(findings, &FsckFinding::repaired));
 }
 
-Task<Result<FsckRun::Stamps>> FsckRun::stamp() {
-  Stamps out;
-  const auto now = co_await cluster::ask_all_shards(env, router, meta::OutboxStatus());
-  for (const auto& [shard, status] : now) out.push_back(status.clock);
-  co_return out;
-}
+Task<Result<FsckRun::Stamps>> FsckRun::stamp() { return stamp_shards(env, router); }
 
 Task<Result<void>> FsckRun::drain(Stamps until) {
-  const runtime::Instant deadline = env.now() + options.stuck_after + 60s;
-  for (;;) {
-    const auto now = co_await cluster::ask_all_shards(env, router, meta::OutboxStatus());
-    const auto waiting = std::ranges::count_if(
-        now, [&](const auto& status) { return status.second.delivered < until[status.first.value]; });
-    if (waiting == 0) co_return Result<void>();
-    if (env.now() > deadline)
-      co_return fail(Errc::timed_out,
-                     fmt::format("messages of {} shards do not arrive at others: is every node up? see "
-                                 "`claudefs status`",
-                                 waiting));
-    co_await env.executor().sleep(50ms);
-  }
+  return await_deliveries(env, router, std::move(until), options.stuck_after + 60s);
 }
 
 Task<Result<void>> FsckRun::settle() {
