@@ -210,6 +210,30 @@ TEST(Tier, ACopyOfTheStoreGetsTheObjectsThatItLacks) {
   }
 }
 
+// As after a leader change, the leaders first see the copy when it has both the oldest and the newest object.
+TEST(Tier, LaterLeadersCompleteACopyOfTheStore) {
+  Rig rig;
+  std::set<std::string> copied, missed;
+  for (u64 seed = 0; seed < 24; ++seed) {
+    if (seed == 12) copied = rig.names();
+    if (seed == 16) {
+      std::ranges::set_difference(rig.names(), copied, std::inserter(missed, missed.end()));
+      rig.call(ShardId{0}, meta::SetTier{{.endpoint = "store", .bucket = "copy"}, {}});
+    }
+    rig.store(noises(10, 90'000, 100 * seed));
+    rig.world.run_for(90s);
+  }
+  const auto copy = std::make_shared<MemoryObjects>(rig.env);
+  copy->objects = rig.store_->objects;
+  for (const std::string& name : missed) copy->objects.erase(name);
+  const std::shared_ptr<MemoryObjects> original = std::exchange(rig.store_, copy);
+  rig.world.run_for(5min);
+  u64 there = 0;
+  for (const auto& [name, content] : rig.store_->objects) there += content.size() - kBlobHeadBytes;
+  EXPECT_EQ(rig.status().unstored_bytes, 0u);
+  EXPECT_EQ(there, rig.status().stored_bytes);
+}
+
 TEST(Tier, EveryObjectIsAskedForInItsTurn) {
   TierPace pace;
   pace.check_round = 15s;

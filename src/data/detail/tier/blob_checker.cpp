@@ -6,7 +6,10 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "data/detail/background/segment_reads.h"
+#include "data/detail/index/promises.h"
+#include "meta/hlc.h"
 #include "meta/level.h"
+#include "meta/tier.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
@@ -17,9 +20,10 @@ using runtime::Task;
 
 constexpr runtime::Duration kCheckLook = 2s;
 constexpr runtime::Duration kCheckRetry = 20s;
-constexpr std::size_t kSampleRows = 64;      // a sample passes only empty objects
-constexpr u64 kSamplesPerBackup = 16;        // objects, over all shards
-constexpr u64 kRoundsForAll = u64{14} * 24;  // as often as flash is scrubbed
+constexpr runtime::Duration kMoveKnownWithin = 1min;  // to all nodes
+constexpr std::size_t kSampleRows = 64;               // a sample passes only empty objects
+constexpr u64 kSamplesPerBackup = 16;                 // objects, over all shards
+constexpr u64 kRoundsForAll = u64{14} * 24;           // as often as flash is scrubbed
 
 // Rounds are counted by the clock, so a new leader goes on where the last one was.
 Task<void> BlobChecker::run(ShardId shard) {
@@ -134,29 +138,36 @@ static std::optional<BlobId> next_in_turn(const meta::ReadContext& index, BlobId
 
 // A binary search, because the index has only forward scans.
 static std::optional<BlobRecord> last_live_blob(const meta::ReadContext& index,
-                                                const meta::ReadContext& state, BlobId before) {
-  std::optional<BlobId> last;
+                                                const meta::ReadContext& state, BlobId before,
+                                                Hlc begun_until) {
+  std::optional<BlobRecord> last;
   for (u64 begin = 0, end = before.value; begin < end;) {
     const u64 middle = begin + (end - begin) / 2;
-    if (const auto next = next_live_blob(index, BlobId{middle}); next && next->value < end) {
-      last = next;
+    const std::optional<BlobId> next = next_live_blob(index, BlobId{middle});
+    const auto blob = next && next->value < end ? state.load<BlobRecord>(blob_key(*next)) : std::nullopt;
+    if (blob && blob->begun <= begun_until) {
+      last = blob;
       begin = next->value + 1;
     } else {
       end = middle;
     }
   }
-  return last ? state.load<BlobRecord>(blob_key(*last)) : std::nullopt;
+  return last;
 }
 
 // The new store may be a copy of the old one, which lacks what was uploaded while and after it was made.
-Task<Result<void>> BlobChecker::check_newest(ShardId shard, Hlc changed_after) {
+Task<Result<void>> BlobChecker::check_newest(ShardId shard, Hlc changed_after, Hlc changed_by) {
   const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
   for (BlobId before{~u64{0}};;) {
-    co_await background_.warm(
-        shard, [before](const meta::ReadContext& state) { (void)last_live_blob(state, state, before); });
+    co_await background_.warm(shard, [before, changed_by](const meta::ReadContext& state) {
+      (void)last_live_blob(state, state, before, changed_by);
+    });
     if (!queues || queues->state() == nullptr) co_return fail(Errc::unavailable, "the shard has moved away");
-    const std::optional<BlobRecord> blob = last_live_blob(*queues->rows(), *queues->state(), before);
+    const std::optional<BlobRecord> blob =
+        last_live_blob(*queues->rows(), *queues->state(), before, changed_by);
     if (!blob) co_return Result<void>();
+    before = blob->id;
+    if (progress_[shard].lost.contains(blob->id)) continue;
     const Result<void> there =
         co_await check_object(&store_, blob->id, std::vector<StoredSegment>()).result();
     if (!there && there.error().code != Errc::corrupt) co_return there;
@@ -165,8 +176,16 @@ Task<Result<void>> BlobChecker::check_newest(ShardId shard, Hlc changed_after) {
       progress_[shard].asks_all = true;
     }
     if (!there || blob->begun < changed_after) co_return Result<void>();
-    before = blob->id;
   }
+}
+
+// An earlier leader may have missed the move to this store, or not have finished its check. That goes from
+// the oldest object to the newest, so the last ones from before the move tell.
+Task<Result<void>> BlobChecker::check_last_move(ShardId shard) {
+  const meta::Tier tier = co_await background_.router.call(ShardId{0}, meta::FindTier());
+  const Hlc moved = meta::hlc_after(Hlc{}, tier.since * 1000);
+  co_await check_newest(shard, moved, later(moved, kMoveKnownWithin));
+  co_return Result<void>();
 }
 
 // A store seldom loses one object alone. So after a loss this asks for all objects that flash can replace. It
@@ -174,9 +193,10 @@ Task<Result<void>> BlobChecker::check_newest(ShardId shard, Hlc changed_after) {
 Task<Result<void>> BlobChecker::check(ShardId shard, std::optional<u64> round) {
   Progress& progress = progress_[shard];
   if (progress.changed_after) {
-    co_await check_newest(shard, *progress.changed_after);
+    co_await check_newest(shard, *progress.changed_after, Hlc{~u64{0}});
     progress.changed_after.reset();
   }
+  if (progress.checked_in.lock() != store_.now()) co_await check_last_move(shard);
   const std::set<BlobId> suspects = progress.suspects;
   const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
   bool is_first = true, asks_all = progress.asks_all;

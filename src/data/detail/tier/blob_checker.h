@@ -36,7 +36,8 @@ class BlobChecker {
   void load_lost(ShardId shard);
   runtime::Task<void> sample(ShardId shard);
   runtime::Task<Result<void>> mark_lost(ShardId shard, BlobId blob, bool lost);
-  runtime::Task<Result<void>> check_newest(ShardId shard, Hlc changed_after);
+  runtime::Task<Result<void>> check_newest(ShardId shard, Hlc changed_after, Hlc changed_by);
+  runtime::Task<Result<void>> check_last_move(ShardId shard);
   // Without `round`, only the oldest object is asked for.
   runtime::Task<Result<void>> check(ShardId shard, std::optional<u64> round);
 
