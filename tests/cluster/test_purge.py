@@ -33,7 +33,7 @@ def fill(top: Path, *names: str) -> None:
     for name in names:
         Path(top, name).parent.mkdir(parents=True, exist_ok=True)
         Path(top, name).write_text("content")
-    must(["sync", "-f", top])
+    must(["sync", top])
 
 
 def refusals(pg: Playground) -> None:
@@ -144,17 +144,18 @@ def copies(pg: Playground) -> None:
 
 
 def older_mount(work: str) -> None:
-    program = release("CLAUDEFS_LATEST")
+    programs = release("CLAUDEFS_LATEST"), release("CLAUDEFS_0_4_0")
     pg = Playground(work, "older", nodes=1, size="256MiB", mount=False).up().admit_older_clients()
-    for volume in ("mounted", "other"):
+    for volume in ("three", "four", "other"):
         admin(pg, "volume", "create", volume, "index=on")
     top = Path(work, "older.mnt")
     top.mkdir()
-    must([program, "mount", f"{pg.address(1)}/mounted", top, "-o", "noatime", "--cluster", pg.cluster_file],
-         env=clean_environment(work))
-    refused(pg, "a client of release", "purge", "/", "--volume", "mounted", *UNUSED, "--delete")
-    purge(pg, "/", "--volume", "other", *UNUSED, "--delete")
-    must(["umount", top])
+    for volume, program in zip(("three", "four"), programs, strict=True):
+        must([program, "mount", f"{pg.address(1)}/{volume}", top, "-o", "noatime", "--cluster", pg.cluster_file],
+             env=clean_environment(work))
+        refused(pg, "a client of release", "purge", "/", "--volume", volume, *UNUSED, "--delete")
+        purge(pg, "/", "--volume", "other", *UNUSED, "--delete")
+        must(["umount", top])
     pg.destroy()
 
 
@@ -202,7 +203,7 @@ def chargeback(pg: Playground) -> None:
     Path(project, "data").write_bytes(os.urandom(1 << 20))
     Path(top, "data").write_bytes(os.urandom(3 << 20))
     os.chown(project / "data", 0, GROUP)
-    must(["sync", "-f", top])
+    must(["sync", top])
     groups = json.loads(admin(pg, "report", "groups", top, "--fresh", "--json").out)["rows"]
     check([(row["gid"], row["size"]) for row in groups] == [(0, 3 << 20), (GROUP, 1 << 20)], f"groups: {groups}")
     check(admin(pg, "find", top, "--group", str(GROUP)).out == f"{project}/data\n", "find --group")

@@ -20,7 +20,6 @@
 #include "manage/operation.h"
 #include "manage/reports/purge_report.h"
 #include "manage/reports/text.h"
-#include "meta/cache.h"
 #include "meta/session_volume.h"
 
 namespace claudefs::manage {
@@ -175,8 +174,7 @@ class PurgeRun {
     constexpr std::string_view kSilentReleases[] = {"<0.3.0", "0.3.0", "0.4.0"};
     const auto sessions = co_await admin::list_sessions(co_await with_fresh_map(&context_));
     for (const auto& [id, session] : sessions)
-      if (meta::volume_of(id) == volume_.id && session.release != CLAUDEFS_VERSION &&
-          std::ranges::count(kSilentReleases, session.release) != 0)
+      if (meta::volume_of(id) == volume_.id && std::ranges::count(kSilentReleases, session.release) != 0)
         co_return fmt::format(
             "a client of release {} uses it, which does not say whether it has noatime (see `claudefs client "
             "list`)",

@@ -169,6 +169,25 @@ TEST(Purge, spares_what_is_used_or_moved_just_before_each_step) {
   }
 }
 
+// The kernel may answer reads from its pages until the close, and the mount sees none of them.
+TEST(Purge, allows_for_unseen_reads_of_an_open_file) {
+  PurgeRig rig({.servers = 1, .clients = 0, .shards = 1});
+  rig.batch.rule.unused_seconds = 3600;
+  const InodeId brief = rig.file(rig.top, "brief"), changed = rig.file(rig.top, "changed elsewhere");
+  rig.read_file(changed);
+  const client::HandleId first = rig.open_file(brief), second = rig.open_file(changed);
+  rig.world.run_for(10s);
+  ASSERT_TRUE(rig.call(changed.shard(), meta::SetAttributes{.inode = changed, .mode = 0600}));
+  rig.world.run_for(15min);
+  ASSERT_TRUE(rig.run(rig.files().release(first)));
+  rig.world.run_for(50min);
+  ASSERT_TRUE(rig.run(rig.files().release(second)));
+  rig.world.run_for(1min);
+  EXPECT_EQ(rig.purge(false), (Verdicts{{"brief", not_due}, {"changed elsewhere", not_due}}));
+  rig.world.run_for(25min);
+  EXPECT_EQ(rig.purge(), (Verdicts{{"brief", removed}, {"changed elsewhere", not_due}}));
+}
+
 TEST(Purge, a_removal_that_comes_too_early_waits) {
   PurgeRig rig;
   const InodeId file = rig.file(rig.top, "read");

@@ -20,11 +20,13 @@ i64 rounded_up(Time time) { return std::min(time.seconds, kLatestSeconds) + 1; }
 
 void note_renames_stamped(ApplyContext& context) { context.store(renames_stamped_key(), context.now()); }
 
-// With relatime, the first read after a change is recorded, but no other for a day after that.
+// With relatime, the first read after a change is recorded, but no other for a day after that. A mount that
+// has the file open may not have heard of a later change, so that does not end the day.
 i64 used_by(const Inode& file) {
   const Time changed = std::max({file.modified, file.changed, file.born});
-  if (file.accessed <= changed) return rounded_up(changed);
-  return rounded_up(file.accessed) + (CFS_MUTANT(purge_ignores_relatime) ? 0 : kRelatimeSeconds);
+  if (file.accessed <= file.born) return rounded_up(changed);
+  return std::max(rounded_up(changed),
+                  rounded_up(file.accessed) + (CFS_MUTANT(purge_ignores_relatime) ? 0 : kRelatimeSeconds));
 }
 
 i64 renamed_by(const ReadContext& state, const Inode& directory) {

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/mutant.h"
-#include "meta/cache.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/last_use.h"
 #include "meta/detail/suspension.h"
@@ -25,6 +24,12 @@ constexpr runtime::Duration kMaxWatchWait = 1min;
 constexpr runtime::Duration kAncestorsValidFor = 2s;
 constexpr u64 kSuspensionSparesMs = 3'600'000;
 constexpr std::size_t kMaxAncestors = 65'536;  // damaged metadata could have a loop
+
+// A mount counts an open file as read only after up to 20 minutes, and sees no reads of its cached pages.
+// Short periods are for trials, and get no margin.
+i64 period_with_margin(u64 unused_seconds) {
+  return static_cast<i64>(unused_seconds) + (unused_seconds >= 3600 ? 1800 : 0);
+}
 
 void read_purge_rows(const ReadContext& state, const PurgeFiles& op) {
   (void)last_suspension_in(state, op.rule.volume);
@@ -177,7 +182,7 @@ class PurgeRequest {
       is_exempt |= above.is_exempt;
       is_retained |= is_protected(directories_.at(name.directory).inode);
     }
-    const i64 due_at = last_use + static_cast<i64>(op_.rule.unused_seconds);
+    const i64 due_at = last_use + period_with_margin(op_.rule.unused_seconds);
     const auto finding = [&](PurgeVerdict verdict) {
       return PurgeFinding{verdict, file->uid, file->allocated_bytes, due_at};
     };
