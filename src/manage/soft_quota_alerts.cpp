@@ -56,6 +56,13 @@ runtime::Task<Result<Json>> read_soft_excess(cluster::Router& router, meta::Quot
   co_return row;
 }
 
+// A tenant assigns its own IDs, so the servers' user or group of that number may be a stranger.
+void erase_owner_names(Json& row) {
+  row.erase("user_name");
+  row.erase("group_name");
+  if (row.contains("owner")) row["owner"].erase("user_name");
+}
+
 std::string soft_quota_object(const Json& row) {
   const std::string kind = row["kind"], name = row.value(kind == "directory" ? "path" : kind + "_name", "");
   Json object = {{"owner", nullptr}};
@@ -112,9 +119,7 @@ runtime::Task<Result<std::vector<events::Event>>> soft_quota_events(Context* con
     const bool is_over = each.over_since != meta::Hlc{};
     events::Topic topic{kSoftQuotaAlert, events::Severity::warning};
     topic.volume = names[each.subject.volume];
-    // A tenant assigns its own UIDs, so the servers' user of that number may be a stranger.
-    if (is_over && tenants.contains(each.subject.volume) && row->contains("owner"))
-      (*row)["owner"].erase("user_name");
+    if (is_over && tenants.contains(each.subject.volume)) erase_owner_names(*row);
     topic.object = is_over ? soft_quota_object(*row) : each.alert.subject;
     const std::string label = soft_quota_label(topic.object, topic.volume);
     topic.text = is_over ? soft_quota_alert(label, *row++) : label + " is no longer over a soft limit";

@@ -179,13 +179,23 @@ def tenant_alerts(pg):
     (top / "merger").mkdir()
     os.chown(top / "merger", pwd.getpwnam("nobody").pw_uid, -1)
     quota(pg, "set", "--directory", top / "merger", "--soft-inodes", 1)
+    quota(pg, "set", "--volume", "guest", "--user", "nobody", "--soft-inodes", 1)
+    quota(pg, "set", "--volume", "guest", "--group", 0, "--soft-inodes", 1)
     (top / "merger/data").touch()
+    os.chown(top / "merger/data", pwd.getpwnam("nobody").pw_uid, -1)
 
     def recipients():
         return [mail.name for mail in mails.iterdir() if mail.is_file() and "/merger" in mail.read_text()]
 
     wait_for(recipients, 240, "the alert", 1)
     check(recipients() == ["others"], f"the alert went to {recipients()}")
+
+    def quotas():
+        events = json.loads(admin(pg, "events", "--kind", "soft_quota", "--json").out)
+        return {each["quota"]["kind"]: each["quota"]["name"] for each in events if each["volume"] == "guest"}
+
+    wait_for(lambda: len(quotas()) == 3, 240, "the alerts of the user and the group", 1)
+    check(quotas() == {"directory": "/merger", "user": None, "group": None}, f"the alerts name {quotas()}")
 
 
 def run(context):
