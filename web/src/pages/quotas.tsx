@@ -104,7 +104,8 @@ const layout: Layout<Quota> = {
       if (quota.kind in defaults) return quota.limit_bytes ? size(quota.limit_bytes) : "–";
       return <Usage used={quota.bytes} total={quota.limit_bytes} />;
     },
-    "Soft limit": (quota) => (quota.soft_bytes ? size(quota.soft_bytes) : "–"),
+    "Soft limit": ({ soft_bytes, soft_inodes }) =>
+      [soft_bytes && size(soft_bytes), soft_inodes && `${count(soft_inodes)} inodes`].filter(Boolean).join(", ") || "–",
     Inodes: (quota) => {
       if (quota.kind in defaults) return quota.limit_inodes ? count(quota.limit_inodes) : "–";
       return count(quota.inodes) + (quota.limit_inodes ? ` of ${count(quota.limit_inodes)}` : "");
