@@ -91,6 +91,7 @@ int main(int argc, char** argv) {
     arguments.push_back("--" + arguments[0]);
     arguments.erase(arguments.begin());
   }
+  mark_empty_values(root, arguments);
   try {
     root.parse(std::vector(arguments.rbegin(), arguments.rend()));  // CLI11 wants them in reverse order
   } catch (const CLI::Success& asked) {

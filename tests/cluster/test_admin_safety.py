@@ -210,13 +210,23 @@ def doubtful_values(pg: Playground) -> None:
     admin(pg, "volume", "set", "monthly", "snapshots=off")
     check("not bits" in admin(pg, "qos", "set", "--volume", "monthly", "--max-read", "1Gb/s").err, "no warning")
     check(listed(pg, "qos")["monthly"]["max_read"] == 1 << 30, "1Gb/s has changed its meaning")
-    refused(pg, "less than one byte", "quota", "set", "--volume", "monthly", "--bytes", "0.4")
+    refused(pg, "less than one byte", "tenant", "create", "tiny", "--bytes", "0.4")
+    said = admin(pg, "quota", "set", "--volume", "monthly", "--bytes", "0.4").err
+    check(said.count("\n") == 1 and "removes the limit" in said, f"a fraction of a byte gets {said!r}")
     said = admin(pg, "alert", "silence", "--kind", "node_dwon", "--for", "1m").err
     check(said.count("\n") == 1 and "did you mean node_down?" in said, f"a mistyped kind gets {said!r}")
     empty = Path(pg.work, "empty")
     empty.mkdir()
     said = must([claudefs(), "sync", "--bwlimit", "100Mb", f"{empty}/", f"{empty}.copy"]).err
     check(said.count("not bits") == 1, f"sync says {said!r}")
+
+
+def unset_variables(pg: Playground) -> None:
+    """What is left of `--name $A` or `--network $A,$B` must not take the next option for its value."""
+    for words in (["--name"], ["--name="], ["--name", "n", "--network", ","], ["--name", "n", "--network=,,"]):
+        said = admin(pg, "client", "token", *words, "--read-only", code=2).err
+        check("the value is empty" in said, f"{words} gets {said!r}")
+    check("name" not in admin(pg, "client", "tokens", "--json").out, "a token was made")
 
 
 def older_gateway(pg: Playground) -> None:
@@ -280,7 +290,7 @@ def run(context: Any) -> None:
     pg = Playground(context.work, nodes=1, size="1GiB", trash_hours=1).up()
     pg.wait_level()
     for step in (whole_policies, names, reused_names, trash, arguments, confirmations, clones, reused_audit_log,
-                 doubtful_values, older_gateway, snapshot_space):
+                 doubtful_values, unset_variables, older_gateway, snapshot_space):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=200)
     pg.fsck()

@@ -75,7 +75,41 @@ std::vector<std::string> verbs_of(const CLI::App& group) {
   return verbs;
 }
 
+const CLI::App* verb_named(const CLI::App& group, const std::string& word) {
+  const auto named = group.get_subcommands([&word](const CLI::App* verb) { return verb->check_name(word); });
+  return named.empty() ? nullptr : named.front();
+}
+
+// For `--name` or `--name=VALUE`.
+const CLI::Option* long_option_named(const CLI::App& command, const std::string& word) {
+  return word.starts_with("--") ? command.get_option_no_throw(word.substr(0, word.find('='))) : nullptr;
+}
+
 }  // namespace
+
+void mark_empty_values(const CLI::App& root, std::vector<std::string>& arguments) {
+  const CLI::App* command = &root;
+  auto word = arguments.begin();
+  for (; word != arguments.end() && verb_named(*command, *word) != nullptr; ++word)
+    command = verb_named(*command, *word);
+  if (command->get_prefix_command()) return;  // its words may be another program's
+  for (; word != arguments.end() && *word != "--"; ++word) {
+    const CLI::Option* const option = long_option_named(*command, *word);
+    if (option == nullptr || option->get_items_expected_min() == 0) continue;
+    const auto is_only_commas = [option](std::string_view value) {
+      return !value.empty() && value.find_first_not_of(option->get_delimiter()) == value.npos;
+    };
+    const std::size_t end = std::min(word->find('='), word->size());
+    const std::string attached = word->substr(std::min(end + 1, word->size()));
+    const bool takes_next = attached.empty() && word + 1 != arguments.end();
+    if (is_only_commas(attached) || (takes_next && long_option_named(*command, word[1]) != nullptr)) {
+      word->resize(end);
+      word = arguments.insert(word + 1, "");
+    } else if (takes_next && is_only_commas(word[1])) {
+      word[1].clear();
+    }
+  }
+}
 
 void accept_units(CLI::App& parent) {
   for (CLI::App* command : parent.get_subcommands({})) {
@@ -110,10 +144,9 @@ std::string explain_parse_error(const CLI::App& root, std::span<const std::strin
   const CLI::App* command = &root;
   std::string path = root.get_name();
   for (; !arguments.empty(); arguments = arguments.subspan(1)) {
-    const auto named = command->get_subcommands(
-        [&arguments](const CLI::App* verb) { return verb->check_name(arguments.front()); });
-    if (named.empty()) break;
-    command = named.front();
+    const CLI::App* const verb = verb_named(*command, arguments.front());
+    if (verb == nullptr) break;
+    command = verb;
     path += " " + command->get_name();
   }
   const std::vector<std::string> verbs = verbs_of(*command);

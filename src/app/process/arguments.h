@@ -4,6 +4,7 @@
 #include <map>
 #include <span>
 #include <string>
+#include <vector>
 
 #include <CLI/CLI.hpp>
 
@@ -14,6 +15,10 @@ namespace claudefs::app {
 // Lets numeric options take units: those named after a unit of time take any duration, as in `--days 2w`, and
 // inode counts take `1M`. A bare number keeps its meaning. Call it once all commands are there.
 void accept_units(CLI::App& parent);
+
+// Before parsing. An unset shell variable turns `--name $A`, `--name=$A` or `--network $A,$B` into an option
+// without a value, and CLI11 would take the next option for it. This gives it an empty value instead.
+void mark_empty_values(const CLI::App& root, std::vector<std::string>& arguments);
 
 // After parsing. Refuses an empty value that the chosen command would take for "not given", because an unset
 // shell variable must not widen a command to another volume or to all users.

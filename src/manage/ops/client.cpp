@@ -337,9 +337,8 @@ std::string token_terms(const Json& made) {
   if (!made.contains("machines"))
     return fmt::format("It works once, within {} minutes. On the new machine", minutes);
   const auto until = std::time(nullptr) + static_cast<std::time_t>(60 * minutes);
-  return fmt::format(
-      "It works for {} addresses, also after their reboots, until {:%F %R} UTC. On each machine",
-      made["machines"].dump(), fmt::gmtime(until));
+  return fmt::format("It works for {} address{}, also after reboots, until {:%F %R} UTC. On each machine",
+                     made["machines"].dump(), made["machines"] == 1 ? "" : "es", fmt::gmtime(until));
 }
 
 // Standard output has only the token, for `$(...)`.

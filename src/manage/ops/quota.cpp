@@ -2,7 +2,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <atomic>
 #include <cerrno>
 #include <charconv>
 #include <cstdio>
@@ -11,6 +10,7 @@
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 
+#include "base/unit_warnings.h"
 #include "client/quota.h"
 #include "manage/core/cluster_access.h"
 #include "manage/core/quota_admin.h"
@@ -100,17 +100,19 @@ Result<void> choose_quota_subject(Console& console, Call& call) {
 }
 
 // Releases have rounded a fraction of a byte to 0.
-Result<u64> parse_byte_limit(const Argument& argument, std::string_view text) {
+bool rounds_to_no_limit(std::string_view text) {
   double number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size() || !(number > 0 && number < 0.5))
-    return parse_size(text);
-  static std::atomic_flag has_warned;  // a command line is parsed twice
-  if (!has_warned.test_and_set())
-    fmt::print(stderr,
-               "claudefs: warning: {0} {1} is 0 bytes, which removes the limit; did you mean {1}TiB?\n",
-               argument.spelling, text);
-  return 0;
+  return error == std::errc() && end == text.data() + text.size() && number > 0 && number < 0.5;
+}
+
+Result<u64> parse_byte_limit(const Argument&, std::string_view text) {
+  return rounds_to_no_limit(text) ? 0 : parse_size(text);
+}
+
+std::string doubt_byte_limit(std::string_view text) {
+  if (!rounds_to_no_limit(text)) return fraction_warning(text);
+  return fmt::format("{0} means 0 bytes, which removes the limit: add a unit, such as {0}TiB", text);
 }
 
 Result<void> prepare_quota_change(Console& console, Call& call) {
@@ -438,10 +440,14 @@ void add_quota_operations(Table& table) {
       arg::text("path", "of a directory; its first quota waits until its contents are counted")
           .request_only()};
   const Arguments limits = {
-      arg::size("--bytes", "hard limit, such as 10GiB").named("limit_bytes").parsed_by(parse_byte_limit),
+      arg::size("--bytes", "hard limit, such as 10GiB")
+          .named("limit_bytes")
+          .parsed_by(parse_byte_limit)
+          .doubted_by(doubt_byte_limit),
       arg::count("--inodes", "hard limit on files, directories and links").named("limit_inodes"),
       arg::size("--soft-bytes", "limit that may be exceeded for the grace period")
-          .parsed_by(parse_byte_limit),
+          .parsed_by(parse_byte_limit)
+          .doubted_by(doubt_byte_limit),
       arg::count("--soft-inodes", "the same for files, directories and links"),
       arg::decimal("--grace-days", "how long a soft limit may be exceeded (7)")
           .in("days")
