@@ -170,7 +170,7 @@ def xattrs(pg):
         must(["setfacl", "-m", "u:7:r", path])
         os.setxattr(path, "user.0", b"short")
         os.setxattr(path, "user.4", noise(4, 60000))
-        must(["sync", "-f", path])
+        must(["sync", path])
 
 
 def release(variable):
