@@ -8,12 +8,13 @@ import multiprocessing
 import os
 import signal
 import struct
+import threading
 import time
 from pathlib import Path
 
 import linux_aio
-from lib import Playground, Skip, check, claudefs, clean_environment, mount_metrics, must, noise
-from page_cache_tools import CACHES_ALL, LIBC, cached_pages
+from lib import Playground, Skip, check, claudefs, clean_environment, mount_metrics, must, noise, stop_process, wait_for
+from page_cache_tools import CACHES_ALL, LIBC, cached_pages, resident_pages
 
 SCENARIO = {"area": "client", "limit": 600, "gate": True}
 FORK = multiprocessing.get_context("fork")
@@ -76,6 +77,18 @@ class Mounts:
     def count(self, metric, mount=0):
         page = mount_metrics(f"{self.pg.directory}/{self.names[mount]}.log")
         return sum(value for name, value in page.items() if name.startswith(f"claudefs_{metric}_total"))
+
+
+def replace(mounts):
+    must([claudefs(), "mount", "--replace", mounts.tops[0]], env=clean_environment(mounts.pg.work))
+
+
+def kill(mounts):
+    os.kill(int(Path(mounts.pg.directory, "first.pid").read_text()), signal.SIGKILL)
+
+
+CAN_RESEND = tuple(map(int, os.uname().release.split(".")[:2])) >= (6, 9)
+ENDS = (replace, kill) if CAN_RESEND else (replace,)
 
 
 def interleaved_records(mounts):
@@ -146,6 +159,58 @@ def zeros_after_remote_append(mounts):
             check(remote.read_bytes() == b"l" * 100 + bytes(size), f"{remote.name}: stores of zeros are lost")
 
 
+def store_zeros(fd, size, before):
+    """Unlike the module mmap, this calls no fstat, which could make the mount certain of the size."""
+    map_file = ctypes.CFUNCTYPE(ctypes.c_void_p, *[ctypes.c_long] * 6)(("mmap", LIBC))
+    address = map_file(0, size, mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_SHARED, fd, 0)
+    before()
+    ctypes.memset(address, 0, size)
+    LIBC.munmap(ctypes.c_void_p(address), ctypes.c_size_t(size))
+    os.fsync(fd)
+
+
+def zeros_at_uncertain_size(mounts):
+    """A program has seen the size once, and the mount has since lost or never had the proof that Linux has it."""
+    size, lost = 8 * PAGE + 100, []
+
+    def case(name, prepare=lambda fd, other: None, then=lambda fd: None, is_remote=True):
+        local, remote = mounts.paths("uncertain-" + name, b"")
+        with descriptor(local, os.O_RDWR) as fd, descriptor(remote, os.O_WRONLY) as other:
+            prepare(fd, other)
+            os.pwrite(other if is_remote else fd, b"r" * size, 0)
+            store_zeros(fd, os.fstat(fd).st_size, lambda: then(fd))
+        if remote.read_bytes() != bytes(size):
+            lost.append(name)
+
+    def after(end):
+        def end_and_wait(fd):
+            end(mounts)
+            os.fsync(fd)
+        return end_and_wait
+
+    case("write", lambda fd, other: together(lambda _: os.ftruncate(fd, 100)), lambda fd: os.pwrite(fd, b"l", 0))
+    case("chmod", lambda fd, other: os.fchmod(other, 0o600), os.fstat)
+    for end in ENDS:
+        case(end.__name__, then=after(end))
+        case(end.__name__ + "-own", then=after(end), is_remote=False)
+    check(not lost, f"stores of zeros are lost: {lost}")
+
+
+def mapping_after_remote_extension(mounts):
+    """Its pages stay, although this mount has truncated the file before."""
+    local, remote = mounts.paths("extended", b"")
+    with descriptor(local, os.O_RDWR) as fd, descriptor(local, os.O_RDONLY | os.O_DIRECT) as cached:
+        os.ftruncate(fd, 100)
+        os.truncate(remote, 8 * PAGE)
+        with mmap.mmap(fd, 0) as view, mmap.mmap(cached, 0, access=mmap.ACCESS_COPY) as probe:
+            def stays():
+                view[::PAGE]
+                time.sleep(0.2)
+                return resident_pages(probe) == 8
+
+            wait_for(stays, 10, "pages that stay in the cache")
+
+
 def stores_before_remote_truncation(mounts):
     for number in range(5):
         local, remote = mounts.paths(f"emptied-{number}", b"." * PAGE * 16)
@@ -190,22 +255,44 @@ def large_shared_mapping(mounts):
     return f"{growth >> 20} MiB for a mapping of {size >> 20}"
 
 
+def read_into_mapping(mounts):
+    """A slow one keeps its bytes if nothing else uses the mapped file, or if its source has page-cache=all."""
+    content = noise("source", 8 * PAGE)
+    mounts.paths("source", content)
+
+    def read_slowly(name, options, meanwhile):
+        top = mounts.pg.mount_again(name, options=options)
+        daemon = int(Path(mounts.pg.directory, name + ".pid").read_text())
+        local, remote = mounts.paths(name)
+        with descriptor(Path(top, "source"), os.O_RDWR) as source, descriptor(local, os.O_RDWR | os.O_CREAT) as fd:
+            os.ftruncate(fd, len(content))
+            with mmap.mmap(fd, 0) as view:
+                reader = threading.Thread(target=os.readv, args=(source, [view]))
+                stop_process(daemon)
+                try:
+                    reader.start()
+                    time.sleep(0.2)  # stale pages would go meanwhile
+                    meanwhile(fd)
+                finally:
+                    os.kill(daemon, signal.SIGCONT)
+                reader.join()
+                view.flush()
+        mounts.pg.umount(top)
+        check(remote.read_bytes() == content, f"{name}: the bytes are lost")
+
+    read_slowly("undisturbed", None, os.fstat)
+    read_slowly("mapped-again", "page_cache=all", lambda fd: mmap.mmap(fd, 0).close())
+
+
 def mapping_outlives_process(mounts):
     """The next process merges the stores that the kernel still has."""
-    def replace():
-        must([claudefs(), "mount", "--replace", mounts.tops[0]], env=clean_environment(mounts.pg.work))
-
-    def kill():
-        os.kill(int(Path(mounts.pg.directory, "first.pid").read_text()), signal.SIGKILL)
-
-    can_resend = tuple(map(int, os.uname().release.split(".")[:2])) >= (6, 9)
-    for end in (replace, kill) if can_resend else (replace,):
+    for end in ENDS:
         paths = mounts.paths(end.__name__, b"." * PAGE * 8)
         with descriptor(paths[0], os.O_RDWR) as fd, descriptor(paths[1], os.O_RDWR) as other, mmap.mmap(fd, 0) as view:
             os.posix_fallocate(fd, 0, PAGE * 9)
             os.fsync(fd)
             view[::PAGE] = b"m" * 8
-            end()
+            end(mounts)
             os.pwrite(other, b"w", 7 * PAGE + 1)
             view.flush()
             expected = (b"m" + b"." * (PAGE - 1)) * 7 + b"mw" + b"." * (PAGE - 2)
@@ -337,7 +424,8 @@ def run(context):
     mounts = Mounts(Playground(context.work, nodes=1, mount=False).up())
     for step in (interleaved_records, write_beside_remote_mapping, write_beside_local_mapping, small_writes,
                  zeros_after_remote_append, stores_before_remote_truncation, large_shared_mapping, failed_writes,
-                 truncations, truncation_of_own_file, who_caches, written_by_level, mapping_outlives_process):
+                 truncations, truncation_of_own_file, who_caches, written_by_level, read_into_mapping,
+                 mapping_after_remote_extension, mapping_outlives_process, zeros_at_uncertain_size):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, mounts, limit=150)
     return "; ".join(f"{step['name']}: {step['figures']}" for step in context.steps.results if step.get("figures"))

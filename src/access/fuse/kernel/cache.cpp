@@ -164,11 +164,11 @@ runtime::Duration KernelCache::give_attributes(const client::Inode& inode) {
   return cover.remaining;
 }
 
-void KernelCache::give_size(InodeId inode, u64 size, SizeReply reply) {
+void KernelCache::give_size(InodeId inode, u64 size, SizeReply reply, u32 thread) {
   fs_.lending().note_size(inode, size);
   if (client::is_in_snapshot(inode)) return;
-  row(inode).size.on_reply(size, reply, client_.is_size_leased(inode, size));
-  record(inode);
+  row(inode).size.on_reply(size, reply, client_.is_size_leased(inode, size), thread);
+  record(inode, RecordFloor::always);
 }
 
 void KernelCache::void_replies(InodeId inode) {
@@ -248,6 +248,7 @@ Task<void> KernelCache::update_locked(InodeId inode) {
     ++known.voidings;
   }
   known.size.end_update(raises);
+  if (raises) record(inode, RecordFloor::always);
 }
 
 bool KernelCache::has_retained_pages(InodeId inode) const {

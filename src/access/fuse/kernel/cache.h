@@ -67,8 +67,9 @@ class KernelCache final : public client::ExternalCache {
   // waits for locked and dirty pages, so the reply to a truncation cannot use it.
   Task<std::optional<client::Inode>> before_reply(client::Inode inode, AttributesFor purpose);
   runtime::Duration give_attributes(const client::Inode& inode);  // returns their timeout
-  void give_size(InodeId inode, u64 size, SizeReply reply);       // with each reply about a regular file
-  KernelInode& row(InodeId inode);                                // makes it if need be
+  // With each reply about a regular file.
+  void give_size(InodeId inode, u64 size, SizeReply reply, u32 thread = 0);
+  KernelInode& row(InodeId inode);  // makes it if need be
 
   // --- Open files: cache.cpp.
   bool has_retained_pages(InodeId inode) const;
@@ -165,8 +166,8 @@ class KernelCache final : public client::ExternalCache {
   void note_write(InodeId inode, u64 end, bool append);
   Task<Result<client::Inode>> resize_without_loss(InodeId inode, client::AttributeChange change);
   // mappings.cpp
-  static void note_origin(KernelInode& row, meta::ByteRange range, const client::ReadResult& got,
-                          u64 copy_from);
+  void note_origin(KernelInode& row, meta::ByteRange range, const client::ReadResult& got,
+                   u64 copy_from) const;
   Task<void> freeze(InodeId inode, meta::ByteRange range);
   Task<void> keep_chunks(std::weak_ptr<WrittenFile> file);
   Task<std::optional<Buffer>> base_of(std::shared_ptr<WrittenFile> file, u64 offset, Buffer data);

@@ -110,14 +110,15 @@ Task<Result<client::ReadResult>> KernelCache::read_pages(Transfer at, u64 length
     fills.emplace_back(at.call.value, meta::ByteRange{at.offset, length});
   }
   client::ReadResult got = co_await fs_.read(at.handle, at.offset, length);
+  const u64 end = at.offset + got.size();
+  const auto may_exceed_size = [&] { return !known.size.is_current() && end > known.size.certain_end(); };
   // During one long invalidation a mapping may read all of a file. A short read must not wait, because the
   // kernel may hear of a larger size.
   std::vector<meta::Extent> extents;
-  if (!got.is_leased && got.size() == length && known.written &&
+  if ((!got.is_leased || may_exceed_size()) && got.size() == length && known.written &&
       known.written->origins.cached_copy_bytes() > kMaxCopiedBytes)
     extents = co_await extents_with(&client_, at.inode, at.offset, Buffer::join(got.pieces));
   known.pages.on_fill();
-  const u64 end = at.offset + got.size();
   if (got.size() < length) {
     known.size.lower_to(end);
     ++known.voidings;
@@ -130,19 +131,20 @@ Task<Result<client::ReadResult>> KernelCache::read_pages(Transfer at, u64 length
   u64 copy_from = at.offset + length;
   if (access.is_overlapped() || !got.is_leased) {
     copy_from = at.offset;
-  } else if (!known.size.is_current() && end > known.size.certain_end()) {
+  } else if (may_exceed_size()) {
     copy_from = std::max(at.offset, known.size.certain_end());
     mark_stale(at.inode);
   }
   note_origin(known, {at.offset, length}, got, copy_from);
   for (const meta::Extent& extent : extents)
     for (PageOrigins::Piece& piece : known.written->origins.in({extent.offset, extent.length})) {
+      if (piece.kind != PageOrigins::Kind::copy) continue;
       piece.extent = client::clip_extent(extent, piece.extent.offset, piece.end());
       known.written->origins.add(std::move(piece));
     }
   if (!extents.empty() && !std::exchange(known.written->is_pinning, true))
     scope_.spawn(keep_chunks(known.written));
-  record(at.inode);
+  record(at.inode, RecordFloor::always);
   co_return got;
 }
 

@@ -11,6 +11,13 @@ namespace claudefs::access::fuse {
 
 using runtime::Task;
 
+namespace {
+
+// Among the saved origins, an empty one passes on KernelSize::reached().
+PageOrigins::Piece mark_at(u64 reached) { return {.extent = {reached, 0, {}}}; }
+
+}  // namespace
+
 // A record has only the end of all origins and the range of the copies, so a crash loses those.
 void KernelCache::record(InodeId inode, RecordFloor floor) {
   const KernelInode* const known = options_.records ? find(inode) : nullptr;
@@ -18,15 +25,18 @@ void KernelCache::record(InodeId inode, RecordFloor floor) {
   WrittenFile& file = *known->written;
   const u64 size =
       floor == RecordFloor::always ? known->size.floor() : std::min(known->size.floor(), file.recorded_floor);
+  const u64 reached = floor == RecordFloor::always ? known->size.reached()
+                                                   : std::min(known->size.reached(), file.recorded_reached);
   const meta::ByteRange copies = file.origins.cached_copies();
   const u64 end = file.origins.is_empty() ? 0 : std::bit_ceil(file.origins.end());
-  if (size == file.recorded_floor && end == file.recorded_end &&
+  if (size == file.recorded_floor && reached == file.recorded_reached && end == file.recorded_end &&
       copies.offset == file.recorded_copies.offset && copies.length == file.recorded_copies.length)
     return;
   file.recorded_floor = size;
+  file.recorded_reached = reached;
   file.recorded_copies = copies;
   file.recorded_end = end;
-  KernelState::WrittenFile saved{.inode = inode, .floor = size};
+  KernelState::WrittenFile saved{.inode = inode, .floor = size, .origins = {mark_at(reached)}};
   if (end != 0) saved.origins.push_back({.extent = {0, end, {}}, .kind = PageOrigins::Kind::file});
   if (copies.length != 0)
     saved.origins.push_back({.extent = {copies.offset, copies.length, {}}, .kind = PageOrigins::Kind::lost});
@@ -55,6 +65,7 @@ Task<void> KernelCache::hand_over(KernelState* state) {
     if (!known->written) continue;
     mark_stale(inode);
     state->written.push_back({inode, known->size.floor(), known->written->origins.in(PageOrigins::kAll)});
+    state->written.back().origins.push_back(mark_at(known->size.reached()));
   }
 }
 
@@ -83,7 +94,10 @@ void KernelCache::take_over(const KernelState& state) {
       if (options_.merges_mappings && saved == nullptr)
         origins.set(PageOrigins::kAll, PageOrigins::Kind::file);
       if (saved != nullptr) {
-        for (const PageOrigins::Piece& piece : saved->origins) origins.add(piece);
+        for (const PageOrigins::Piece& piece : saved->origins) {
+          if (piece.extent.length == 0) known.size.on_reached(piece.extent.offset);
+          origins.add(piece);
+        }
         known.size.set_floor(saved->floor);
       }
       record(inode, RecordFloor::always);

@@ -35,17 +35,21 @@ class KernelSize {
   // The least size that a call finds if it takes the inode's lock from now on.
   u64 floor() const { return floor_; }
   u64 certain_end() const { return std::max(minimum_, floor_); }
+  // Its size has been this large, so programs may store there. Only a late reply can have undone that.
+  u64 reached() const { return std::max(certain_end(), reached_); }
   bool lacks(u64 size) const { return !is_current() && size > minimum_ && size >= floor_; }
   bool exceeds(u64 size) const { return size < maximum_; }
   // The last notification has raised it that far, and only a late reply can have undone that.
   bool was_raised_to(u64 size) const { return may_revert_ && size == target_; }
 
   void doubt() { state_ = State::unknown; }
-  void on_reply(u64 size, SizeReply reply, bool is_leased) {
+  void on_reply(u64 size, SizeReply reply, bool is_leased, u32 thread) {
     if (reply == SizeReply::first) minimum_ = size;
     maximum_ = reply == SizeReply::if_newest ? std::max(maximum_, size) : size;
     lower_to(size);
     if (reply == SizeReply::locked) set_floor(size);
+    if (reply == SizeReply::locked) late_thread_ = thread;
+    if (reply == SizeReply::unconditional) late_thread_ = may_revert_ ? 0 : thread;
     may_revert_ |= reply == SizeReply::unconditional || reply == SizeReply::locked;
     if (is_leased && size == minimum_) state_ = State::current;
   }
@@ -54,7 +58,11 @@ class KernelSize {
     minimum_ = std::min(minimum_, size);
     floor_ = std::min(floor_, size);
     target_ = std::min(target_, size);
+    reached_ = std::min(reached_, size);
   }
+  void on_reached(u64 size) { reached_ = std::max(reached_, size); }
+  // A thread that waits for another reply has applied its previous one.
+  void on_waiting(u32 thread) { may_revert_ &= thread == 0 || thread != late_thread_; }
   void on_first_open() { may_revert_ = false; }
   // Linux raises its size only when the writer runs again, so the minimum must stay.
   void on_write(u64 end) {
@@ -77,12 +85,14 @@ class KernelSize {
   void begin_update(u64 size, bool is_leased) {
     CFS_CHECK(state_ != State::raising);
     target_ = size;
+    may_undo_update_ = may_revert_;
     if (state_ == State::unknown && is_leased && !may_revert_) state_ = State::raising;
   }
   u64 target() const { return target_; }  // a truncation during the update lowers it
   void end_update(bool has_raised) {
     if (has_raised) maximum_ = std::max(maximum_, target_);
-    if (has_raised && !may_revert_) minimum_ = std::max(minimum_, target_);
+    if (has_raised) on_reached(target_);
+    if (has_raised && !may_revert_ && !may_undo_update_) minimum_ = std::max(minimum_, target_);
     if (state_ == State::raising) state_ = State::current;
   }
 
@@ -91,8 +101,11 @@ class KernelSize {
   u64 maximum_ = 0;  // unless it has ignored a reply that no notification has voided
   u64 floor_ = 0;
   u64 target_ = 0;
+  u64 reached_ = 0;
+  u32 late_thread_ = 0;  // whose reply may revert it; 0 if that is unknown
   State state_ = State::unknown;
-  bool may_revert_ = false;  // an unconditional reply may still undo an update; a write disproves that
+  bool may_revert_ = false;       // an unconditional reply may still undo an update; a write disproves that
+  bool may_undo_update_ = false;  // it could when the update began
   bool has_failed_write_ = false;
 };
 
@@ -207,7 +220,7 @@ struct WrittenFile {
   // The last reads into pages. The kernel numbers its requests in order, but reactors may pass them on in
   // another.
   std::vector<std::pair<u64, meta::ByteRange>> fills;
-  u64 recorded_floor = 0, recorded_end = 0;
+  u64 recorded_floor = 0, recorded_reached = 0, recorded_end = 0;
   meta::ByteRange recorded_copies;
   client::Record record;
 };

@@ -16,20 +16,11 @@ constexpr u64 kMaxWrittenBackBytes = u64{16} << 20;
 constexpr runtime::Duration kPinAfter = std::chrono::seconds(1), kPinEvery = std::chrono::minutes(2);
 constexpr std::size_t kChunksPerPin = 1024;
 
-// Zeros in a page below this offset are a program's. After a reply that Linux applies unconditionally, no
-// notification counts as certain until the next write, but a file that is only mapped never gets one.
-u64 unzeroed_end(const KernelSize& size, u64 read_end) {
-  const u64 raised = std::min(size.target(), read_end);
-  const bool was_raised =
-      raised > size.certain_end() && size.was_raised_to(size.target()) && size.exceeds(raised - 1);
-  return was_raised ? raised : size.certain_end();
-}
-
 }  // namespace
 
 // Before `copy_from`, the file keeps the bytes. The kernel fills the rest of a short read with zeros.
 void KernelCache::note_origin(KernelInode& row, meta::ByteRange range, const client::ReadResult& got,
-                              u64 copy_from) {
+                              u64 copy_from) const {
   PageOrigins& origins = row.written->origins;
   origins.set({range.offset, copy_from - range.offset}, PageOrigins::Kind::file);
   const u64 end = range.offset + range.length;
@@ -37,7 +28,9 @@ void KernelCache::note_origin(KernelInode& row, meta::ByteRange range, const cli
   // The pieces could keep much larger chunks in memory.
   const meta::Extent served{range.offset, range.length,
                             meta::InlineData{Buffer::copy_of(Buffer::join(got.pieces).span())}};
-  const u64 certain = row.size.is_current() ? end : std::clamp(unzeroed_end(row.size, end), copy_from, end);
+  // Linux reads no page that begins beyond its size, so it can zero a part of only the last.
+  const u64 reached = std::max(row.size.reached(), pages_of({end - 1, 1}).offset);
+  const u64 certain = row.size.is_current() ? end : std::clamp(reached, copy_from, end);
   if (copy_from < certain) origins.set_copy(client::clip_extent(served, copy_from, certain));
   if (certain < end) origins.set_copy(client::clip_extent(served, certain, end), true);
 }
