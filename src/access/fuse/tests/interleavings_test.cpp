@@ -155,9 +155,9 @@ TEST_P(Interleavings, ALocalTruncationKeepsStoresAndRemoteWrites) {
            {"a2 truncate@12 truncate@16", "b write@11", "a1 store@10"}});
 }
 
-TEST_P(Interleavings, ALateTruncationReplyZeroesNoRemoteBytes) {
-  explore({{"b open-wo", "a1 open-rw map", "a2 open-rw"},
-           {"a2 truncate@18 fstat", "b write@20", "a1 fstat store@17 writeback fstat store@16"}});
+TEST_P(Interleavings, ATruncatedFileGrowsBeneathAMapping) {
+  explore({{"b open-wo", "a1 open-rw map", "a2 open-rw truncate@18"},
+           {"a2 fstat write@1", "b write@20", "a1 fstat store@17 writeback fstat store@16"}});
 }
 
 TEST_P(Interleavings, ATruncationAfterAnAllocationWorks) {
