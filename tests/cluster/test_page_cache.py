@@ -13,8 +13,8 @@ import time
 from pathlib import Path
 
 import linux_aio
-from lib import Playground, Skip, check, claudefs, clean_environment, mount_metrics, must, noise, stop_process, wait_for
-from page_cache_tools import CACHES_ALL, LIBC, cached_pages, resident_pages
+from lib import Playground, Skip, check, claudefs, clean_environment, mount_metrics, must, noise, stop_process
+from page_cache_tools import CACHES_ALL, LIBC, cached_pages
 
 SCENARIO = {"area": "client", "limit": 600, "gate": True}
 FORK = multiprocessing.get_context("fork")
@@ -194,21 +194,6 @@ def zeros_at_uncertain_size(mounts):
         case(end.__name__, then=after(end))
         case(end.__name__ + "-own", then=after(end), is_remote=False)
     check(not lost, f"stores of zeros are lost: {lost}")
-
-
-def mapping_after_remote_extension(mounts):
-    """Its pages stay, although this mount has truncated the file before."""
-    local, remote = mounts.paths("extended", b"")
-    with descriptor(local, os.O_RDWR) as fd, descriptor(local, os.O_RDONLY | os.O_DIRECT) as cached:
-        os.ftruncate(fd, 100)
-        os.truncate(remote, 8 * PAGE)
-        with mmap.mmap(fd, 0) as view, mmap.mmap(cached, 0, access=mmap.ACCESS_COPY) as probe:
-            def stays():
-                view[::PAGE]
-                time.sleep(0.2)
-                return resident_pages(probe) == 8
-
-            wait_for(stays, 10, "pages that stay in the cache")
 
 
 def stores_before_remote_truncation(mounts):
@@ -425,7 +410,7 @@ def run(context):
     for step in (interleaved_records, write_beside_remote_mapping, write_beside_local_mapping, small_writes,
                  zeros_after_remote_append, stores_before_remote_truncation, large_shared_mapping, failed_writes,
                  truncations, truncation_of_own_file, who_caches, written_by_level, read_into_mapping,
-                 mapping_after_remote_extension, mapping_outlives_process, zeros_at_uncertain_size):
+                 mapping_outlives_process, zeros_at_uncertain_size):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, mounts, limit=150)
     return "; ".join(f"{step['name']}: {step['figures']}" for step in context.steps.results if step.get("figures"))

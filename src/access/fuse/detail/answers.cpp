@@ -208,7 +208,7 @@ void record_reply(Context& context, const Request& request, const Reply& reply) 
   const u32 thread = request.header.pid;
   for (const Reply::Attributes& each : reply.attributes)
     if (each.file_size)
-      context.kernel.give_size(each.inode, *each.file_size, size_reply(context, request, each.inode), thread);
+      context.kernel.give_size(each.inode, *each.file_size, size_reply(context, request, each.inode));
   for (const InodeId inode : reply.looked_up) context.kernel.add_lookups(inode);
   for (const auto& [directory, place] : reply.directories) context.places.note(directory, place);
   for (const client::Inode& directory : reply.told) {

@@ -164,10 +164,10 @@ runtime::Duration KernelCache::give_attributes(const client::Inode& inode) {
   return cover.remaining;
 }
 
-void KernelCache::give_size(InodeId inode, u64 size, SizeReply reply, u32 thread) {
+void KernelCache::give_size(InodeId inode, u64 size, SizeReply reply) {
   fs_.lending().note_size(inode, size);
   if (client::is_in_snapshot(inode)) return;
-  row(inode).size.on_reply(size, reply, client_.is_size_leased(inode, size), thread);
+  row(inode).size.on_reply(size, reply, client_.is_size_leased(inode, size));
   record(inode, RecordFloor::always);
 }
 

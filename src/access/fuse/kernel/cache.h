@@ -68,7 +68,7 @@ class KernelCache final : public client::ExternalCache {
   Task<std::optional<client::Inode>> before_reply(client::Inode inode, AttributesFor purpose);
   runtime::Duration give_attributes(const client::Inode& inode);  // returns their timeout
   // With each reply about a regular file.
-  void give_size(InodeId inode, u64 size, SizeReply reply, u32 thread = 0);
+  void give_size(InodeId inode, u64 size, SizeReply reply);
   KernelInode& row(InodeId inode);  // makes it if need be
 
   // --- Open files: cache.cpp.

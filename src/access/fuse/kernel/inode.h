@@ -43,13 +43,11 @@ class KernelSize {
   bool was_raised_to(u64 size) const { return may_revert_ && size == target_; }
 
   void doubt() { state_ = State::unknown; }
-  void on_reply(u64 size, SizeReply reply, bool is_leased, u32 thread) {
+  void on_reply(u64 size, SizeReply reply, bool is_leased) {
     if (reply == SizeReply::first) minimum_ = size;
     maximum_ = reply == SizeReply::if_newest ? std::max(maximum_, size) : size;
     lower_to(size);
     if (reply == SizeReply::locked) set_floor(size);
-    if (reply == SizeReply::locked) late_thread_ = thread;
-    if (reply == SizeReply::unconditional) late_thread_ = may_revert_ ? 0 : thread;
     may_revert_ |= reply == SizeReply::unconditional || reply == SizeReply::locked;
     if (is_leased && size == minimum_) state_ = State::current;
   }
@@ -61,8 +59,6 @@ class KernelSize {
     reached_ = std::min(reached_, size);
   }
   void on_reached(u64 size) { reached_ = std::max(reached_, size); }
-  // A thread that waits for another reply has applied its previous one.
-  void on_waiting(u32 thread) { may_revert_ &= thread == 0 || thread != late_thread_; }
   void on_first_open() { may_revert_ = false; }
   // Linux raises its size only when the writer runs again, so the minimum must stay.
   void on_write(u64 end) {
@@ -102,7 +98,6 @@ class KernelSize {
   u64 floor_ = 0;
   u64 target_ = 0;
   u64 reached_ = 0;
-  u32 late_thread_ = 0;  // whose reply may revert it; 0 if that is unknown
   State state_ = State::unknown;
   bool may_revert_ = false;       // an unconditional reply may still undo an update; a write disproves that
   bool may_undo_update_ = false;  // it could when the update began

@@ -23,8 +23,7 @@ client::AttributeChange change_of(const fuse_setattr_in& in) {
   return change;
 }
 
-Task<Result<client::Inode>> attributes_now(Context& context, InodeId inode, u32 thread) {
-  if (KernelInode* const known = context.kernel.find(inode)) known->size.on_waiting(thread);
+Task<Result<client::Inode>> attributes_now(Context& context, InodeId inode) {
   Result<client::Inode> found = co_await context.fs.get_attributes(inode).result();
   if (found || found.error().code != Errc::stale) co_return found;
   std::optional<client::Inode> removed = co_await detail::removed_elsewhere(context, inode);
@@ -41,14 +40,14 @@ Task<Result<Reply>> getattr(Context& context, Request request) {
   if ((in.getattr_flags & FUSE_GETATTR_FH) != 0)
     purpose =
         context.fs.caching().is_direct(client::HandleId{in.fh}) ? AttributesFor::seek : AttributesFor::read;
-  client::Inode inode = co_await attributes_now(context, request.node(), request.header.pid);
+  client::Inode inode = co_await attributes_now(context, request.node());
   co_return attributes_reply(context, co_await update_kernel(context, std::move(inode), purpose));
 }
 
 // The kernel sends this instead of GETATTR if the caller wants the time of birth.
 Task<Result<Reply>> statx(Context& context, Request request) {
   const detail::Shown shown = co_await update_kernel(
-      context, co_await attributes_now(context, request.node(), request.header.pid), AttributesFor::status);
+      context, co_await attributes_now(context, request.node()), AttributesFor::status);
   const client::Inode& inode = shown.inode;
   const fuse_attr_out basic = attr_out_of(context, shown);
   const auto time_of_inode = [](meta::Time at) { return detail::StatxTime{at.seconds, at.nanoseconds, 0}; };
