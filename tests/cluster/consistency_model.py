@@ -10,6 +10,7 @@ import itertools
 
 CELL = 500  # not a divisor of the page size
 ZEROS = "0"
+INVALIDATION_SECONDS = 0.5  # no recall waits for pages, so their invalidation may void a reply with the smaller size
 CACHED_VIEWS = ("early", "load", "asynchronous", "copy_file_range", "sendfile", "splice")  # values of Op.how
 
 
@@ -105,9 +106,11 @@ class FileHistory:
 
     def remote_cuts(self, read):
         """docs/limits.md: a cached view of a file that another mount has truncated, while it keeps changing."""
-        if not read.is_cached_view(self.caches_all) or not any(map(read.overlaps, self.writes + self.truncations)):
+        if not read.is_cached_view(self.caches_all):
             return []
-        return [op for op in self.truncations if op.client not in ("", read.client) and op.begin < read.end]
+        cuts = [op for op in self.truncations if op.client not in ("", read.client) and op.begin < read.end]
+        is_changing = any(map(read.overlaps, self.writes + self.truncations))
+        return cuts if is_changing else [op for op in cuts if read.begin - op.end < INVALIDATION_SECONDS]
 
     def may_miss(self, read, extension):
         """docs/limits.md: during a local attribute change, a cached view may miss another mount's extension."""

@@ -30,7 +30,7 @@ from snapshot_tools import snapshot
 from test_libraries import environment
 from test_nfs import Gateway, export
 
-SCENARIO = {"area": "client", "limit": 1200,
+SCENARIO = {"area": "client", "limit": 1200 + 6 * int(os.environ.get("CONSISTENCY_SECONDS") or 0),
             "gate": ["model", "calm", "shrinking", "dirty_mapping", "truncated_log", "extended_twice", "seeks",
                      "shared_directory", "faults"]}
 PROCESSES_PER_MOUNT = 3
@@ -93,6 +93,7 @@ def model_exceptions():
         "short beside a truncation": [change("truncate", here, 10, 2), read("x")],
         "zeros past the end": [cut, busy, read("x0")],
         "old bytes past the end": [cut, busy, read("xy")],
+        "zeros just after a truncation": [change("truncate", there, 8.9, 1), read("x0")],
         "zeros during a truncation": [cutting, read("x00")]}
     refused = {
         "stale beside a chmod": [chmod, read("oy")],
