@@ -39,6 +39,7 @@ class HeldRows {
   std::vector<InodeId> unknown_files_after(InodeId directory, InodeId file, std::size_t most,
                                            const std::function<bool(InodeId)>& is_known);
   std::optional<Inode> find_inode(InodeId inode) const;
+  std::vector<FileLock> find_locks(InodeId inode) const;
   void forget(InodeId inode);  // with its entries, extents and extended attributes
   // Puts one extent without content over the whole file. That is enough for a step to count the bytes of a
   // file without holes. It must be forgotten after the step.

@@ -234,6 +234,8 @@
 {"lock_queue_patience_never_ends", "meta: readers queue behind a blocked writer for ever"},
 {"lock_queue_readers_starve_writer", "meta: readers that overlap keep a writer waiting for ever"},
 {"lock_refused_without_asking", "meta: a lock is refused though its holder has closed the file"},
+{"lock_steps_hide_first_grant", "client: a lock that is released at once does not revoke that of a mount which is cut off"},
+{"lock_steps_withdrawn_while_held", "client: the shard does not hear of a lock that is still held"},
 {"lock_turn_wakes_all", "client: all waiters of a file ask again when it is the turn of one"},
 {"lost_attributes_committed", "client: a change of attributes that went with its session counts as committed"},
 {"mapping_writes_whole_pages", "fuse: the writeback of a mapping writes the bytes that it has not changed too"},

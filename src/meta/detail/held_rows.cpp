@@ -252,6 +252,11 @@ std::optional<Inode> HeldRows::find_inode(InodeId inode) const {
   return Reader(*this, inode.shard()).load<Inode>(inode_key(inode));
 }
 
+std::vector<FileLock> HeldRows::find_locks(InodeId inode) const {
+  const Reader reader(*this, inode.shard());
+  return reader.load<FileLocksRecord>(file_locks_key(inode)).value_or(FileLocksRecord{}).locks;
+}
+
 void HeldRows::put_range(const ReadFragments::Reply& range) {
   const FragmentRecord record{directory_of(range.inode), range.first, range.end, range.fragments};
   set(fragments_key(range.inode.id), wire::encode_text(record));

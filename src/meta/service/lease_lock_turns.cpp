@@ -111,10 +111,13 @@ runtime::Task<Result<Buffer>> LeaseKeeper::keep_lock_places(cluster::ShardReques
   }
   const std::size_t known = queue.waiters().size();
   KeepLockPlaces::Reply reply;
+  // While a place was missing, a client may have begun to grant locks by itself. A request recalls that.
+  const bool may_be_delegated = led->table.has_writer(op.inode);
   for (auto& [lock, ticket] : op.places) {
     lock.session = session;
+    const bool must_ask = may_be_delegated && !queue.waiters().contains(ticket);
     const LockTicket kept = ticket ? queue.join(lock_claim_of(state, lock), ticket, env_.now()) : ticket;
-    if (!kept || queue.waiters().at(kept).turn) reply.turns.push_back(lock);
+    if (!kept || must_ask || queue.waiters().at(kept).turn) reply.turns.push_back(lock);
   }
   if (queue.waiters().size() != known)
     CFS_PROBE(meta_lock_place_restored, "a waiter gets back the place that the leader has lacked");

@@ -156,6 +156,7 @@ Task<Result<bool>> Delegations::load(InodeId inode, const Loading* loading, Need
     held.since = since;
   }
   if (needs == Needs::locks && !held.locks) {
+    held.lock_steps.reset();
     held.locks = co_await load_locks(inode);
     if (!held.locks) co_return false;
   }

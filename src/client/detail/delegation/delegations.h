@@ -8,6 +8,7 @@
 
 #include "base/id_map.h"
 #include "client/detail/delegation/entry_changes.h"
+#include "client/detail/delegation/lock_steps.h"
 #include "client/detail/delegation/policy.h"
 #include "client/detail/delegation/step_queue.h"
 #include "client/detail/quota/allowances.h"
@@ -89,6 +90,7 @@ class Delegations final : public RequestFilter {
     bool xattrs = false;      // and all extended attributes
     u32 changes = 0;          // local ones since it was loaded
     runtime::Instant used{};  // by the last of these, or when it was loaded
+    std::shared_ptr<LockSteps> lock_steps{};  // since its locks were loaded
   };
   struct IdGrant {
     InodeId next{};
@@ -139,6 +141,7 @@ class Delegations final : public RequestFilter {
                                              const StoreAgain& store_again, Lacking& lacking);
   meta::Step step_for(const Operation& op, const meta::Claims& claims);
   void record_mutation(const Operation& op, const std::vector<InodeId>& inodes, InodeId created);
+  void follow_local_lock(const meta::SetLock& op, std::vector<meta::FileLock> before);
   meta::HeldRows::Pays payer(const Operation& op, Lacking& lacking);
 
   // acquire.cpp

@@ -109,13 +109,16 @@ std::optional<Result<Buffer>> Delegations::run_mutation(const Operation& op, con
     before.basis.request = op.body;
   }
   const bool sketched = op.writes && !claims.changes.empty() && lacks_extents(claims.changes.front(), op);
+  const auto* const lock = op.as<meta::SetLock>();
+  std::vector<meta::FileLock> locks_before;
+  if (lock != nullptr) locks_before = rows_.find_locks(lock->inode);
   rows_.set_level(session_.level());
   if (sketched) rows_.sketch_extents(claims.changes.front());
   Result<Buffer> reply =
       rows_.run(op.shard, session_.id(), step, payer(op, lacking), spans ? &spanning : nullptr);
   if (sketched) rows_.forget_extents(claims.changes.front());
   if (!reply) return is_for_servers(reply.error().code) ? std::nullopt : std::optional(std::move(reply));
-  if (op.is<meta::SetLock>() && !local_reply<meta::SetLock>(*reply).in_the_way.empty()) return reply;
+  if (lock != nullptr && !local_reply<meta::SetLock>(*reply).in_the_way.empty()) return reply;
 
   std::vector<InodeId> inodes = claims.changes.empty() ? claims.named : claims.changes;
   policy_->on_local(op, inodes.back());
@@ -125,12 +128,21 @@ std::optional<Result<Buffer>> Delegations::run_mutation(const Operation& op, con
   record_mutation(op, inodes, step.made);
   steps_.add(op.shard, std::move(spans ? spanning : step), std::move(inodes), store_again,
              after_step(op.kind, std::move(before)));
+  if (lock != nullptr) follow_local_lock(*lock, std::move(locks_before));
   if (const InodeId gone = removed_by(op, *reply); gone != InodeId{}) {
     if (!steps_.has_place(gone)) evict(gone);  // else the trash still gets its content
     unlinked_.insert(gone);
   }
   if (op.creates || op.changes_names() || op.is<meta::SetXattr>()) trim();
   return reply;
+}
+
+void Delegations::follow_local_lock(const meta::SetLock& op, std::vector<meta::FileLock> before) {
+  std::shared_ptr<LockSteps>& kept = held_.at(op.inode).lock_steps;
+  if (kept == nullptr) kept = std::make_shared<LockSteps>();
+  const std::shared_ptr<LockSteps> lock_steps = kept;  // a file that is settled may be evicted
+  const std::vector<meta::FileLock> after = rows_.find_locks(op.inode);
+  lock_steps->withdraw_undone(steps_, op, std::move(before), after);
 }
 
 void Delegations::record_mutation(const Operation& op, const std::vector<InodeId>& inodes, InodeId created) {

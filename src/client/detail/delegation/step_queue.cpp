@@ -121,6 +121,20 @@ Task<void> StepQueue::gather(InodeId file) {
   (void)co_await hurry_.wait_until(gathers_until_);
 }
 
+bool StepQueue::has_only_unsent_locks_from(u64 first) const {
+  if (first <= counts_.durable || at(first).stage != Stage::waiting) return false;
+  for (u64 number = first; number <= counts_.made; ++number)
+    if (at(number).step.kind != meta::SetLock::kKind) return false;
+  return true;
+}
+
+void StepQueue::withdraw_from(u64 first, InodeId file) {
+  Batch undone;
+  for (u64 number = first; number <= counts_.made; ++number)
+    if (at(number).stage == Stage::waiting && at(number).inodes.front() == file) undone.push_back(number);
+  applied(undone);
+}
+
 std::vector<InodeId> StepQueue::touched() const {
   std::vector<InodeId> out;
   out.reserve(touched_.size());

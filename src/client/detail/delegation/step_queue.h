@@ -50,6 +50,9 @@ class StepQueue {
   // are closed one after the other share messages and flushes. hurry() ends that moment.
   Task<void> gather(InodeId file);
   void hurry() { hurry_.notify_all(); }
+  // True if the step with this number is not sent yet, and all from there on are locks or unlocks.
+  bool has_only_unsent_locks_from(u64 first) const;
+  void withdraw_from(u64 first, InodeId file);  // the file's steps among those; they count as applied
   bool is_full() const;
   // Waits until it is not full. Returns false if a shard is silent, since that may take long.
   Task<bool> room();
