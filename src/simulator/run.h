@@ -35,7 +35,8 @@ struct Plan {
   u32 directories_most = 10;      // number of directories that operations use
   u64 large_write_max = 0;        // 0: no large writes
   bool dense = false;
-  bool lock_crowd = false;    // the lanes do nothing but compete for locks
+  bool lock_crowd = false;  // the lanes do nothing but compete for locks
+  runtime::Duration lock_hold_max = std::chrono::milliseconds(400);
   bool volumes = false;       // clients also create, use and delete volumes besides the one that they mount
   sim::FaultOptions faults;   // of the network, and of the timing of disks
   sim::FaultOptions damage;   // of the victim's disk; equal to `faults` if there is no victim

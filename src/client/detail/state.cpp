@@ -35,7 +35,7 @@ State::State(FileSystem::Parts parts, Options given)
       lease_session(common, parts.rpc, parts.pushes, session, leases, lease_clock, leaders, files, inherited,
                     lock_waiters),
       recalls(common, parts.pushes, session, leases, lease_clock, files, purge_guard, write_leases,
-              write_back, held, promises, inherited),
+              write_back, held, promises, inherited, slices),
       replayer(
           common, session, names,
           {std::bind_front(&State::report_conflict, this), std::bind_front(&State::report_lost_locks, this),
@@ -44,6 +44,10 @@ State::State(FileSystem::Parts parts, Options given)
              return lease_session.leave(ended, std::move(shards));
            }}),
       scope(env.executor()) {
+  held.set_lock_listener([this](const meta::SetLock& done) {
+    if (const FilePtr file = files.find(done.inode)) file->locks.local_waiters.changed.notify_all();
+    slices.after_lock(done);
+  });
   if (parts.pushes == nullptr) return;
   gate.listen(*parts.pushes);
   add_lock_callbacks(*this, *parts.pushes);

@@ -76,6 +76,7 @@ class State {
   qos::Gate gate;
   Prefetcher prefetch;
   WriteBack write_back;
+  LeaseSlices slices{common, session, leases, held, files};
   LockWaiters lock_waiters;
   LockHost* lock_host = nullptr;
   LeaseSession lease_session;

@@ -135,6 +135,9 @@ Task<Result<Inode>> exact_or_estimated(State& state, InodeId inode, bool may_est
     if (round == 1 && state.names.fragments().is_split(inode) && co_await ask_changed_fragment(&state, inode))
       continue;
     if (round == 1 && co_await state.prefetch.on_attribute_miss(inode)) continue;
+    // The caller may be using a write lease, whose recall it would wait for.
+    if (round == 1 && state.slices.is_due(inode) && state.leases.granted(inode) != LeaseMode::write)
+      co_await state.slices.acquire(inode);
     meta::GetAttributes get;
     get.inode = inode;
     const u64 started = state.leases.now();

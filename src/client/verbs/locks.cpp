@@ -13,6 +13,10 @@ using namespace std::chrono_literals;
 constexpr runtime::Duration kTryAgain = 1s;        // for a waiter that polls
 constexpr runtime::Duration kLookAtCancel = 50ms;  // a signal ends a wait within that
 
+// Then a waiter goes to the leader, which lists it and detects deadlocks: after so long as the first, or in
+// all.
+constexpr runtime::Duration kLocalWaitAsFirst = 100ms, kLocalWaitInAll = 1s;
+
 constexpr runtime::Duration kReclaimAgain = 500ms;
 // By then the servers know that the session of a client that died is over.
 constexpr runtime::Duration kSessionOver = meta::kSessionSilent + 2s;
@@ -26,6 +30,8 @@ Task<Result<meta::QueuedLockReply>> try_lock(State& state, HandleId handle, Lock
   const FilePtr file = found->file;
   state.files.note_lock(*file);
   state.note_name(*file);
+  if ((asks == Asks::once || asks == Asks::locally) && state.slices.is_due(file->id()))
+    co_await state.slices.acquire(file->id());
   // Linux does not wait for the answer to a close: the next program's request for the lock may come while the
   // closed handle still holds it. The release wakes a waiter anyway.
   if (asks != Asks::waits) (void)co_await finish_closes(&state, file);
@@ -46,8 +52,11 @@ Task<Result<meta::QueuedLockReply>> try_lock(State& state, HandleId handle, Lock
   state.recorder.handle_changed(handle);
   const StoreAgain checked{.precondition = state.files.may_change(handle),
                            .only_local = asks == Asks::locally};
-  meta::QueuedLockReply reply =
-      co_await state.session.command(file->id().shard(), std::move(set), false, checked);
+  ++file->locks.requested;
+  Result<meta::QueuedLockReply> tried =
+      co_await state.session.command(file->id().shard(), std::move(set), false, checked).result();
+  if (tried || tried.error().code == Errc::locked) ++file->locks.answered;
+  meta::QueuedLockReply reply = co_await std::move(tried);
   if (state.session.id() != session && !state.session.replays())
     co_return fail(Errc::io_error, "the session expired while the lock was taken");
   if (!state.files.handles().contains(handle)) {
@@ -86,11 +95,45 @@ Task<bool> await_turn(State& state, HandleId handle, LockWaiters::WaiterPtr wait
   co_return wait.cancelled();
 }
 
+// A holder may upgrade its lock while others wait for it.
+bool has_local_lock(const State& state, InodeId file, u64 owner) {
+  const auto locks = state.held.delegated_locks(file);
+  return locks && std::ranges::count(*locks, owner, &meta::FileLock::owner) != 0;
+}
+
+// Returns nothing if the request must go to the leader. It keeps its `place` until it has a ticket there.
+Task<Result<std::optional<LockOutcome>>> wait_locally(State& state, HandleId handle, Lock lock,
+                                                      LockWait& wait, LocalLockWaiters::Place* place) {
+  const FilePtr file = co_await state.files.file_of(handle);
+  LocalLockWaiters& waiters = file->locks.local_waiters;
+  std::optional<runtime::Instant> deadline;
+  for (;;) {
+    const bool is_first = !waiters.is_behind(lock, *place) || has_local_lock(state, file->id(), lock.owner);
+    if (is_first) {
+      if (waiters.must_go_to_leader() || (deadline && state.env.now() >= *deadline)) co_return std::nullopt;
+      const Result<meta::QueuedLockReply> local =
+          co_await try_lock(state, handle, lock, Asks::locally).result();
+      if (!local && local.error().code != Errc::locked) co_return fail(local.error());
+      if (!local) co_return std::nullopt;
+      if (local->in_the_way.empty()) co_return LockOutcome::held;
+    }
+    const runtime::Instant now = state.env.now();
+    if (*place == nullptr) *place = waiters.join(lock);
+    deadline = std::min(deadline.value_or(now + kLocalWaitInAll),
+                        is_first ? now + kLocalWaitAsFirst : runtime::Instant::never());
+    if (wait.cancelled()) co_return LockOutcome::interrupted;
+    if (state.stopping.is_set()) co_return fail(Errc::cancelled, "the mount is ending");
+    (void)co_await waiters.changed.wait_until(now + kLookAtCancel);
+  }
+}
+
 Task<Result<LockOutcome>> wait_in_queue(State& state, HandleId handle, Lock lock,
-                                        LockWaiters::WaiterPtr waiter, LockWait& wait, bool* has_told) {
+                                        LockWaiters::WaiterPtr waiter, LockWait& wait,
+                                        LocalLockWaiters::Place* place, bool* has_told) {
   for (;;) {
     waiter->is_woken = false;  // before the request: the turn may come while the reply is on its way
     const meta::QueuedLockReply reply = co_await try_lock(state, handle, lock, Asks::waits);
+    place->reset();
     if (reply.in_the_way.empty()) co_return LockOutcome::held;
     if (state.stopping.is_set()) co_return fail(Errc::cancelled, "the mount is ending");
     if (reply.ticket) state.lock_waiters.note_queued(*waiter, reply.ticket);
@@ -132,7 +175,11 @@ Task<Result<std::optional<Lock>>> FileSystem::test_lock(HandleId handle, Lock lo
 }
 
 Task<Result<bool>> FileSystem::set_lock(HandleId handle, Lock lock) {
-  co_return (co_await try_lock(*state_, handle, lock, Asks::once)).in_the_way.empty();
+  const FilePtr file = co_await state_->files.file_of(handle);
+  co_await state_->slices.before_lock(file, lock);
+  const bool is_held = (co_await try_lock(*state_, handle, lock, Asks::once)).in_the_way.empty();
+  if (!is_held) state_->slices.after_refusal(*file);
+  co_return is_held;
 }
 
 // Whoever is in the way may be the dead client that had the lock. That is waited for once, not for each lock.
@@ -163,17 +210,17 @@ void FileSystem::leave_locks() {
 
 Task<Result<LockOutcome>> FileSystem::wait_for_lock(HandleId handle, Lock lock, LockWait& wait) {
   State& state = *state_;
-  // Most locks are free, and a client that holds the file grants those itself.
-  if (state.session.names() == NameSync::fast) {
-    const Result<meta::QueuedLockReply> local =
-        co_await try_lock(state, handle, lock, Asks::locally).result();
-    if (local && local->in_the_way.empty()) co_return LockOutcome::held;
-    if (!local && local.error().code != Errc::locked) co_return fail(local.error());
-  }
   const FilePtr file = co_await state.files.file_of(handle);
+  co_await state.slices.before_lock(file, lock);
+  LocalLockWaiters::Place place;
+  // Most locks are free, and a client that holds the file grants those itself.
+  if (state.session.names() == NameSync::fast)
+    if (const std::optional<LockOutcome> local = co_await wait_locally(state, handle, lock, wait, &place))
+      co_return *local;
   const LockWaiters::WaiterPtr waiter = state.lock_waiters.begin(file->id(), lock);
   bool told = false;
-  Result<LockOutcome> outcome = co_await wait_in_queue(state, handle, lock, waiter, wait, &told).result();
+  Result<LockOutcome> outcome =
+      co_await wait_in_queue(state, handle, lock, waiter, wait, &place, &told).result();
   state.lock_waiters.end(waiter, outcome && *outcome == LockOutcome::held);
   // Tell it before the caller goes on, which may take other locks now and does not wait any more.
   if (told) (void)co_await tell_waiting(state, lock.owner, {}).result();
@@ -188,7 +235,15 @@ Task<Result<void>> FileSystem::unlock(HandleId handle, Lock lock) {
   set.unlock = true;
   forget_lock_grants(*file, lock);
   set.lock = file_lock(state.session.id(), lock);
+  const bool is_whole = set.lock.start == 0 && set.lock.end == INT64_MAX;
+  const u64 answered = file->locks.answered;
   co_await state.session.command(file->id().shard(), std::move(set));
+  // Then the close has nothing to release, unless a request for a lock has crossed this one.
+  const bool is_crossed = file->locks.requested != answered && !CFS_MUTANT(lock_crossed_by_unlock_stays);
+  if (const Result<Handle*> found = state.files.find_handle(handle); found && is_whole && !is_crossed) {
+    forget_lock_owner(handle, **found, lock.owner, lock.flock);
+    state.recorder.handle_changed(handle);
+  }
   co_return Result<void>();
 }
 

@@ -44,6 +44,7 @@ Task<Result<meta::InodeReply>> attributes_to_open(State& state, InodeId inode, O
     co_return meta::InodeReply(*known);
   }
   co_await state.write_back.flush_attributes(inode);
+  if (write && state.slices.is_due(inode)) co_await state.slices.acquire(inode);
   const u64 started = state.leases.now();
   Result<meta::InodeReply> reply;
   if (write) {

@@ -24,6 +24,7 @@ Task<Result<void>> FileSystem::release(HandleId handle) {
   Result<void> failure = state.files.take_failure(handle);
   state.files.remove_handle(handle);
   state.purge_guard.end_close(file->id());
+  state.slices.after_close(file->id());
   co_return failure;
 }
 

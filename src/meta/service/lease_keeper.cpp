@@ -269,7 +269,9 @@ runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId hol
   const runtime::Span span("lease recall");
   const runtime::Instant begun = env_.now();
   const LeaseMode to = keep_read ? LeaseMode::read : LeaseMode::none;
-  const Buffer body = wire::encode(Recall{holder, inode, ++led->sequence, led->term, keep_read, by_servers});
+  const Recall message{holder, inode, ++led->sequence, led->term, keep_read, by_servers};
+  const Buffer body =
+      wire::encode(RecallWithMode{message, led->table.mode_of(inode, holder) == LeaseMode::write});
   bool is_overdue = false, is_first = true;
   while (!led->over && led->table.holds_more(inode, holder, to)) {
     const runtime::Duration waited = awake_for(begun);
@@ -355,7 +357,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
 
 runtime::Task<Result<Buffer>> LeaseKeeper::acquire(cluster::ShardRequest request,
                                                    cluster::LeaseGrants* grants) {
-  const AcquireLease op = co_await wire::decode<AcquireLease>(request.body);
+  const AcquireLockLease op = co_await wire::decode<AcquireLockLease>(request.body);
   const SessionId session = request.id.session;
   co_await raft_.read_barrier(request.shard);
   const std::vector<InodeId> named(1, op.inode);
@@ -366,20 +368,29 @@ runtime::Task<Result<Buffer>> LeaseKeeper::acquire(cluster::ShardRequest request
       is_exclusive && now != nullptr && now->table.mode_of(op.inode, session) != LeaseMode::write &&
       now->contested.contains(op.inode, env_.now()) && !CFS_MUTANT(sharing_delegates_contested))
     co_return fail(Errc::conflict, "several clients are changing the directory");
+  if (is_exclusive && op.is_slice)
+    co_return co_await acquire_slice(request.shard, session, op, grants).result();
   Claims claims;
   if (is_exclusive)
     claims.changes.push_back(op.inode);
   else
     claims.reads.push_back(op.inode);
-  Guard guard = co_await admit(request.shard, session, claims);
-  const LedPtr led = guard.led();
-  co_await check_not_fenced(*led, session);
-  co_await check_volume(service_.machine(request.shard)->reader(), session, named);  // it may be new
-  Buffer reply =
-      co_await service_.machine(request.shard)
-          ->query(GetAttributes::kKind, wire::encode(GetAttributes{op.inode, op.access, op.caller}));
-  grant(*led, session, {op.inode}, op.write ? 1 : 0, grants);
-  co_return reply;
+  const Guard guard = co_await admit(request.shard, session, claims);
+  co_return answer_acquire(*guard.led(), session, op, grants);
+}
+
+Result<Buffer> LeaseKeeper::answer_acquire(LedShard& led, SessionId session, const AcquireLockLease& op,
+                                           cluster::LeaseGrants* grants) {
+  ShardMachine& machine = *service_.machine(led.shard);
+  TRY(check_not_fenced(led, session));
+  TRY(check_volume(machine.reader(), session, {op.inode}));  // it may be new
+  TRY_ASSIGN(Buffer attributes, machine.query(GetAttributes::kKind,
+                                              wire::encode(GetAttributes{op.inode, op.access, op.caller})));
+  grant(led, session, {op.inode}, op.write ? 1 : 0, grants);
+  if (!op.with_locks) return attributes;
+  TRY_ASSIGN(InodeReply found, wire::decode<InodeReply>(attributes));
+  return wire::encode(
+      LockLeaseReply{std::move(found), locks_to_delegate(led, session, op.inode), led.term, led.sequence});
 }
 
 runtime::Task<Result<Buffer>> LeaseKeeper::acquire_free(cluster::ShardRequest request,

@@ -8,6 +8,7 @@
 
 #include "meta/claims.h"
 #include "meta/lease_operations.h"
+#include "meta/lock_lease.h"
 #include "meta/service/contested_directories.h"
 #include "meta/service/growth_limit.h"
 #include "meta/service/lease_table.h"
@@ -40,6 +41,13 @@ struct LeaseSweep {
   runtime::Instant until{};
 };
 
+// The requests for slices of one file.
+struct SliceLine {
+  explicit SliceLine(runtime::Executor& executor) : first(executor) {}
+  runtime::Mutex first;
+  u64 refusals = 0;  // each is for all that wait at that time
+};
+
 // A shard that this node leads.
 struct LedShard {
   LedShard(ShardId shard_, Term term_, runtime::Instant now, runtime::Executor& executor)
@@ -59,6 +67,7 @@ struct LedShard {
   u64 sequence = 0;
   std::map<InodeId, LockQueue> lock_queues;
   u64 last_lock_ticket = 0;
+  std::map<InodeId, std::weak_ptr<SliceLine>> slice_lines;
   std::map<SessionId, runtime::Instant> left_locks;  // sessions that have ended, since when as far as we know
   runtime::Condition changed, lock_turns_changed;
   std::map<InodeId, runtime::Instant> contended;  // directories that get no read leases until then
@@ -141,6 +150,8 @@ class LeaseKeeper {
   runtime::Task<Result<net::Reply>> keep_alive(net::Request request);
   runtime::Task<Result<net::TypedReply<AskSessions::Reply>>> describe_sessions();
   runtime::Task<Result<Buffer>> acquire(cluster::ShardRequest request, cluster::LeaseGrants* grants);
+  Result<Buffer> answer_acquire(LedShard& led, SessionId session, const AcquireLockLease& op,
+                                cluster::LeaseGrants* grants);
   runtime::Task<Result<Buffer>> acquire_free(cluster::ShardRequest request, cluster::LeaseGrants* grants);
   runtime::Task<Result<Buffer>> reclaim(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> attach(cluster::ShardRequest request);
@@ -155,6 +166,13 @@ class LeaseKeeper {
   bool may_have_closes(const LedShard& led, SessionId holder) const;
   runtime::Task<void> ask_to_finish_closes(LedPtr led, SessionId holder, InodeId inode,
                                            runtime::Instant deadline);
+  // lease_slices.cpp
+  runtime::Task<Result<Buffer>> acquire_slice(ShardId shard, SessionId session, AcquireLockLease op,
+                                              cluster::LeaseGrants* grants);
+  // The result has no shard if other sessions keep using the file's locks.
+  runtime::Task<Result<Guard>> admit_slice(LedPtr led, SessionId session, InodeId inode);
+  bool is_alone_with_locks(const LedShard& led, SessionId session, InodeId inode) const;
+  std::vector<FileLock> locks_to_delegate(const LedShard& led, SessionId session, InodeId inode) const;
   // lease_lock_turns.cpp
   // `reply` has the holders in the way. Adds the ticket, and a conflict if it is not this waiter's turn.
   void join_lock_queue(LedShard& led, const SetLock& op, QueuedLockReply& reply);

@@ -75,7 +75,7 @@ runtime::Task<void> Workload::hold_lock(Client* client, Random* random) {
   locks_.end_wait(number);
   if (held) {
     ++report_.operations;
-    co_await client->machine->executor().sleep(random->between_times(0ms, 400ms));
+    co_await client->machine->executor().sleep(random->between_times(0ms, plan_.lock_hold_max));
     locks_.released(number);
     if (random->coin()) (void)co_await client->files().unlock(file->handle, lock).result();
   }

@@ -183,6 +183,29 @@ TEST_F(Replay, only_the_lock_that_another_client_asked_for_is_lost) {
   EXPECT_TRUE(on(other, b().set_lock(rival, lock)).value());
 }
 
+TEST_F(Replay, a_brief_lock_that_another_mount_grants_by_itself_revokes_a_lock) {
+  const client::Lock contested{.exclusive = true, .start = 10, .end = 19},
+      unrelated{.exclusive = true, .end = 9};
+  const client::HandleId held = open(fast, "old")->handle;
+  ASSERT_TRUE(on(fast, a().set_lock(held, contested)).value());
+  ASSERT_TRUE(on(fast, a().sync_all()));
+  cut();
+  ASSERT_TRUE(on(other, other.mount->stop()));
+  other.mount = on(
+      other, mount_at(other.node, cluster.mount_settings(meta::kDefaultVolumeName, client::NameSync::fast)));
+  cluster.world().run_for(15s);
+  const client::HandleId rival = open(other, "old")->handle;
+  for (const client::Lock& lock : {unrelated, unrelated, unrelated, contested}) {
+    ASSERT_TRUE(on(other, b().set_lock(rival, lock)).value());
+    ASSERT_TRUE(on(other, b().unlock(rival, lock)));
+    cluster.world().run_for(300ms);
+  }
+  cluster.world().heal();
+  cluster.world().run_for(15s);
+  EXPECT_FALSE(on(fast, a().write(held, 10, Buffer::copy_of("late"))));
+  EXPECT_EQ(a().lease_stats().sessions_lost, 1u);
+}
+
 // SQLite would roll back the other client's transactions with it.
 TEST_F(Replay, no_journal_appears_beside_a_file_whose_lock_is_lost) {
   const client::Lock lock{.exclusive = true};

@@ -21,7 +21,7 @@ bool can_be_held(const Inode& inode) {
 
 }  // namespace
 
-Task<bool> Delegations::acquire_one(InodeId inode, Needs needs) {
+Task<bool> Delegations::acquire_one(InodeId inode, Needs needs, Slice slice) {
   if (const auto at = loading_.find(inode); at != loading_.end()) {
     const std::shared_ptr<Loading> other = at->second;
     co_await other->done.wait();
@@ -30,12 +30,28 @@ Task<bool> Delegations::acquire_one(InodeId inode, Needs needs) {
   if (in_flight_.contains(inode)) co_return false;
   const auto own = std::make_shared<Loading>(common_.env.executor());
   loading_[inode] = own;
-  const Result<bool> got = co_await load(inode, own.get(), needs).result();
+  const Result<bool> got = co_await load(inode, own.get(), needs, slice).result();
   if (!held_.contains(inode)) evict(inode);  // a load that fails may leave some rows
   CFS_CHECK(loading_.at(inode) == own);
   loading_.erase(inode);
   own->done.set();
   co_return got && *got;
+}
+
+Task<bool> Delegations::acquire_slice(InodeId file, Slice slice) {
+  if (!is_enabled(file.shard())) co_return false;
+  follow_limits(file.shard());
+  // Or the recall for an earlier slice would evict it, and so invalidate this load.
+  if (slice == Slice::in_line && !loading_.contains(file) && !steps_.touches(file)) evict(file);
+  co_return co_await acquire_one(file, Needs::locks, slice);
+}
+
+std::optional<std::vector<meta::FileLock>> Delegations::delegated_locks(InodeId file) const {
+  // Not find(): a commit that is under way changes no lock.
+  const auto held = held_.find(file);
+  if (held == held_.end() || !held->second.locks || leases_.write_since(file) != held->second.since)
+    return std::nullopt;
+  return rows_.find_locks(file);
 }
 
 std::vector<InodeId> Delegations::files_for(const DelegationMiss& miss, const DelegationBatch& batch) {
@@ -125,26 +141,41 @@ void Delegations::adopt_file(u64 started, const Inode& inode) {
   trim();
 }
 
-Task<Result<bool>> Delegations::load(InodeId inode, const Loading* loading, Needs needs) {
-  // This question would overtake the steps.
-  if (steps_.touches(inode)) co_await steps_.flush_before(inode.shard());
-  meta::AcquireLease request;
+// The reply's locks are kept only if no other client can have changed them since.
+Task<Result<meta::LockLeaseReply>> Delegations::request_lease(InodeId inode, Loading* loading, Needs needs,
+                                                              Slice slice) {
+  const bool hears_recalls = slice != Slice::in_line && leases_.granted(inode) == LeaseMode::write;
+  meta::AcquireLockLease request;
   request.inode = inode;
   request.write = true;
-  request.only_if_free =
-      needs == Needs::locks && !policy_->should_recall_for_locks(inode, leases_.attributes(inode));
+  request.with_locks = needs == Needs::locks;
+  request.is_slice = loading->is_in_line = slice == Slice::in_line;
+  request.only_if_free = request.with_locks && slice == Slice::no &&
+                         !policy_->should_recall_for_locks(inode, leases_.attributes(inode));
   Result<Buffer> body =
-      co_await session_.send_to_servers(inode.shard(), meta::AcquireLease::kKind, {}, wire::encode(request))
-          .result();
+      co_await session_.send_to_servers(inode.shard(), request.kKind, {}, wire::encode(request)).result();
+  loading->is_in_line = false;
   if (!body && body.error().code == Errc::conflict) policy_->on_refused(inode);  // it is shared
-  const Buffer reply = co_await std::move(body);
-  Inode now = (co_await wire::decode<meta::InodeReply>(reply)).inode;
+  const Buffer encoded = co_await std::move(body);
+  meta::LockLeaseReply reply = co_await wire::decode<meta::LockLeaseReply>(encoded);
+  const bool is_shared = request.only_if_free && leases_.granted(inode) == LeaseMode::read;
+  if (!can_be_held(reply.inode) || is_shared) policy_->on_refused(inode);  // else each change would ask again
+  if (!hears_recalls && !leases_.is_last_grant(inode, reply.term, reply.sequence)) {
+    reply.locks.reset();
+    loading->invalidated |= request.is_slice;
+  }
+  co_return reply;
+}
+
+Task<Result<bool>> Delegations::load(InodeId inode, Loading* loading, Needs needs, Slice slice) {
+  // This question would overtake the steps.
+  if (steps_.touches(inode)) co_await steps_.flush_before(inode.shard());
+  meta::LockLeaseReply reply = co_await request_lease(inode, loading, needs, slice);
+  Inode now = reply.inode;
   session_.server_clock().saw(now.changed);
   rows_.set_shard_count(session_.router().shard_count());
   const u64 since = leases_.write_since(inode);
   const auto is_unchanged = [&] { return !loading->invalidated && leases_.write_since(inode) == since; };
-  const bool is_shared = request.only_if_free && leases_.granted(inode) == LeaseMode::read;
-  if (!can_be_held(now) || is_shared) policy_->on_refused(inode);  // else each change would ask again
   if (since == 0 || !is_unchanged() || !can_be_held(now)) co_return false;
   Delegation held;
   if (const auto before = held_.find(inode); before != held_.end() && before->second.since == since) {
@@ -157,7 +188,8 @@ Task<Result<bool>> Delegations::load(InodeId inode, const Loading* loading, Need
   }
   if (needs == Needs::locks && !held.locks) {
     held.lock_steps.reset();
-    held.locks = co_await load_locks(inode);
+    if (!reply.locks) reply.locks = co_await fetch_locks(inode);
+    held.locks = adopt_locks(inode, std::move(*reply.locks));
     if (!held.locks) co_return false;
   }
   if (!is_unchanged()) co_return false;
@@ -259,8 +291,8 @@ Task<Result<void>> Delegations::load_entries(InodeId directory, u64 first_cookie
 }
 
 // All locks on the file. The question is for a lock that every other one is in the way of, also those of this
-// client's programs. Returns false if other clients have locks: these go without a word to this one.
-Task<Result<bool>> Delegations::load_locks(InodeId inode) {
+// client's programs.
+Task<Result<std::vector<meta::FileLock>>> Delegations::fetch_locks(InodeId inode) {
   std::vector<meta::FileLock> all;
   for (const bool flock : {false, true}) {
     meta::TestLock test;
@@ -273,10 +305,15 @@ Task<Result<bool>> Delegations::load_locks(InodeId inode) {
     const meta::SetLockReply found = co_await wire::decode<meta::SetLockReply>(body);
     all.insert(all.end(), found.in_the_way.begin(), found.in_the_way.end());
   }
+  co_return all;
+}
+
+// Returns false if other clients have locks: these go without a word to this one.
+bool Delegations::adopt_locks(InodeId inode, std::vector<meta::FileLock> locks) {
   const auto is_foreign = [this](const meta::FileLock& lock) { return lock.session != session_.id(); };
-  if (std::ranges::any_of(all, is_foreign)) co_return false;
-  rows_.put_locks(inode, std::move(all));
-  co_return true;
+  if (std::ranges::any_of(locks, is_foreign)) return false;
+  rows_.put_locks(inode, std::move(locks));
+  return true;
 }
 
 Task<Result<void>> Delegations::get_ids(ShardId shard) {

@@ -15,6 +15,7 @@
 #include "client/detail/replay/companion_names.h"
 #include "client/detail/session/session.h"
 #include "meta/held_rows.h"
+#include "meta/lock_lease.h"
 
 namespace claudefs::client {
 
@@ -38,6 +39,14 @@ class Delegations final : public RequestFilter {
   Task<void> gather(InodeId file) { return steps_.gather(file); }
   void before_mkdir(InodeId parent, u32 thread) { policy_->before_mkdir(parent, thread); }
   void hurry() { steps_.hurry(); }
+  // Gets the file's write lease and locks, whatever the policy says. False: they stay with the shard.
+  enum class Slice : u8 { no, at_once, in_line };
+  Task<bool> acquire_slice(InodeId file, Slice slice);
+  std::optional<std::vector<meta::FileLock>> delegated_locks(InodeId file) const;
+  // It hears of each grant and each unlock, here or at the shard.
+  void set_lock_listener(std::function<void(const meta::SetLock&)> listener) {
+    lock_listener_ = std::move(listener);
+  }
   // An acknowledged change of the inode has failed. So do its next fsync, the next change of a name in it,
   // and the next take_loss().
   void note_failure(InodeId inode, const Error& error);
@@ -84,12 +93,12 @@ class Delegations final : public RequestFilter {
   struct Delegation {                             // its ACLs are always cached
     u64 since = 0;                                // of the write lease under which all of this is valid
     bool directory = false;
-    bool current = false;     // its attributes are the servers', plus the queued operations
-    bool whole = false;       // all extents or entries are cached
-    bool locks = false;       // so are its locks
-    bool xattrs = false;      // and all extended attributes
-    u32 changes = 0;          // local ones since it was loaded
-    runtime::Instant used{};  // by the last of these, or when it was loaded
+    bool current = false;                     // its attributes are the servers', plus the queued operations
+    bool whole = false;                       // all extents or entries are cached
+    bool locks = false;                       // so are its locks
+    bool xattrs = false;                      // and all extended attributes
+    u32 changes = 0;                          // local ones since it was loaded
+    runtime::Instant used{};                  // by the last of these, or when it was loaded
     std::shared_ptr<LockSteps> lock_steps{};  // since its locks were loaded
   };
   struct IdGrant {
@@ -100,6 +109,7 @@ class Delegations final : public RequestFilter {
   struct Loading {
     explicit Loading(runtime::Executor& executor) : done(executor) {}
     bool invalidated = false;  // the inode has changed meanwhile
+    bool is_in_line = false;   // for a slice; other clients get theirs first
     runtime::Event done;
   };
   class SynchronousChange;
@@ -147,15 +157,17 @@ class Delegations final : public RequestFilter {
   // acquire.cpp
   Task<bool> acquire(DelegationMiss miss, DelegationBatch batch);
   std::vector<InodeId> files_for(const DelegationMiss& miss, const DelegationBatch& batch);
-  Task<bool> acquire_one(InodeId inode, Needs needs);
+  Task<bool> acquire_one(InodeId inode, Needs needs, Slice slice = Slice::no);
   Task<void> acquire_uncontended(ShardId shard, meta::AcquireFree wanted, Needs needs);
   void adopt_file(u64 started, const Inode& inode);
-  Task<Result<bool>> load(InodeId inode, const Loading* loading, Needs needs);
+  Task<Result<bool>> load(InodeId inode, Loading* loading, Needs needs, Slice slice);
+  Task<Result<meta::LockLeaseReply>> request_lease(InodeId inode, Loading* loading, Needs needs, Slice slice);
   // For an inode whose lease is new. It may update `*now`. Nothing: it cannot be delegated.
   Task<Result<std::optional<Delegation>>> load_anew(Inode* now, Needs needs);
   // The same for the range of a split directory or fragment. Returns its first cookie.
   Task<Result<std::optional<u64>>> load_range(Inode* now);
-  Task<Result<bool>> load_locks(InodeId inode);
+  Task<Result<std::vector<meta::FileLock>>> fetch_locks(InodeId inode);
+  bool adopt_locks(InodeId inode, std::vector<meta::FileLock> locks);
   // Omits the inodes that cannot be delegated. Sends a request only for ACLs, or for Needs::xattrs.
   Task<Result<std::map<InodeId, meta::KnownXattrs>>> load_xattrs(std::vector<Inode> inodes, Needs needs);
   Task<Result<void>> load_entries(InodeId directory, u64 first_cookie);
@@ -221,6 +233,7 @@ class Delegations final : public RequestFilter {
   std::map<InodeId, FileBasis> files_;  // see Pending::files
   std::set<InodeId> conflicts_;         // no change of a name in them has reported it yet
   std::map<InodeId, NameInDirectory> lost_locks_;
+  std::function<void(const meta::SetLock&)> lock_listener_ = [](const meta::SetLock&) {};
   Error last_conflict_;
   std::optional<Error> unreported_;  // the worst loss since the last take_loss()
 };

@@ -90,7 +90,9 @@ void Delegations::closed_without_name(InodeId file) {
 
 Task<void> Delegations::give_back(InodeId inode, Wanted wanted) {
   if (steps_.touches(inode) && !CFS_MUTANT(client_recall_keeps_queue)) co_await steps_.flush(inode);
-  invalidate_load(inode);
+  // The reply to a request for a slice shows by itself whether it is current.
+  if (const auto at = loading_.find(inode); at == loading_.end() || !at->second->is_in_line)
+    invalidate_load(inode);
   const auto held = held_.find(inode);
   if (held == held_.end() && !policy_->has_history(inode)) co_return;
   if (wanted == Wanted::to_look) policy_->on_remote_read(inode);

@@ -143,6 +143,7 @@ void Delegations::follow_local_lock(const meta::SetLock& op, std::vector<meta::F
   const std::shared_ptr<LockSteps> lock_steps = kept;  // a file that is settled may be evicted
   const std::vector<meta::FileLock> after = rows_.find_locks(op.inode);
   lock_steps->withdraw_undone(steps_, op, std::move(before), after);
+  lock_listener_(op);
 }
 
 void Delegations::record_mutation(const Operation& op, const std::vector<InodeId>& inodes, InodeId created) {

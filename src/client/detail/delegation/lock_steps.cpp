@@ -35,7 +35,8 @@ void LockSteps::withdraw_undone(StepQueue& queue, const meta::SetLock& op, std::
     first_step_ = queue.counts().made;
     before_first_ = std::move(before);
   }
-  if (!std::ranges::is_permutation(before_first_, after) && !CFS_MUTANT(lock_steps_withdrawn_while_held)) return;
+  if (!std::ranges::is_permutation(before_first_, after) && !CFS_MUTANT(lock_steps_withdrawn_while_held))
+    return;
   CFS_PROBE(client_lock_steps_withdrawn, "locks are taken and released without a word to the shard");
   queue.withdraw_from(std::exchange(first_step_, 0), op.inode);
 }

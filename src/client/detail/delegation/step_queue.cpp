@@ -135,6 +135,12 @@ void StepQueue::withdraw_from(u64 first, InodeId file) {
   applied(undone);
 }
 
+bool StepQueue::only_locks(InodeId inode) const {
+  return std::ranges::all_of(items_, [inode](const Item& item) {
+    return item.step.kind == meta::SetLock::kKind || std::ranges::count(item.inodes, inode) == 0;
+  });
+}
+
 std::vector<InodeId> StepQueue::touched() const {
   std::vector<InodeId> out;
   out.reserve(touched_.size());

@@ -57,6 +57,7 @@ class StepQueue {
   // Waits until it is not full. Returns false if a shard is silent, since that may take long.
   Task<bool> room();
   bool touches(InodeId inode) const { return touched_.contains(inode); }
+  bool only_locks(InodeId inode) const;  // true if all steps that touch it are locks or unlocks
   std::vector<InodeId> touched() const;  // all such inodes, sorted
   bool empty() const { return items_.empty(); }
   bool are_all_awaited() const { return empty() || wanted_ >= counts_.made; }

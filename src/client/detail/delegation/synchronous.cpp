@@ -68,6 +68,8 @@ bool Delegations::must_flush_before(const Operation& op, bool changes,
   if (steps_.empty()) return false;
   if (changes || op.reads_unnamed) return true;
   if (op.returns_entries && !claims) return true;
+  if (const auto* read = op.as<meta::GetExtents>())
+    return steps_.touches(read->inode) && !steps_.only_locks(read->inode);
   return claims &&
          std::ranges::any_of(claims->named, [this](InodeId inode) { return steps_.touches(inode); });
 }
@@ -293,9 +295,12 @@ bool Delegations::follow_entry(const EntryChange& change) {
 void Delegations::follow_lock(const meta::SetLock& op, const Result<Buffer>& reply) {
   if (const auto held = held_.find(op.inode); held != held_.end()) held->second.locks = false;
   policy_->on_synchronous(op.inode);
-  if (!op.waits || !reply) return;
+  if (!reply) return;
   const Result<meta::SetLockReply> outcome = wire::decode<meta::SetLockReply>(*reply);
-  if (outcome && !outcome->in_the_way.empty()) policy_->on_refused(op.inode);
+  if (outcome && outcome->in_the_way.empty())
+    lock_listener_(op);
+  else if (outcome && op.waits)
+    policy_->on_refused(op.inode);
 }
 
 void Delegations::follow_access_times(const meta::NoteAccessed& op) {

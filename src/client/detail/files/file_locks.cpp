@@ -21,6 +21,11 @@ void note_lock_owner(HandleId id, Handle& handle, u64 owner, bool flock) {
   if (!flock) handle.file->locks.taken_through.emplace(owner, id);
 }
 
+void forget_lock_owner(HandleId id, Handle& handle, u64 owner, bool flock) {
+  handle.lock_owners.erase({owner, flock});
+  if (!flock) handle.file->locks.taken_through.erase({owner, id});
+}
+
 void note_lock_grant(const Handle& handle, const Lock& lock, runtime::Instant now) {
   auto& grants = handle.file->locks.grants;
   if (grants.size() < meta::kLocksMax)

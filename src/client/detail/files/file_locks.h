@@ -9,6 +9,7 @@ namespace claudefs::client {
 meta::FileLock file_lock(SessionId session, const Lock& lock);
 // Notes that the owner takes a lock through this handle, so that a close releases it.
 void note_lock_owner(HandleId id, Handle& handle, u64 owner, bool flock);
+void forget_lock_owner(HandleId id, Handle& handle, u64 owner, bool flock);
 void note_lock_grant(const Handle& handle, const Lock& lock, runtime::Instant now);
 void forget_lock_grants(OpenFile& file, const Lock& unlocked);
 std::optional<LockGrant> first_grant_of(const OpenFile& file, const meta::FileLock& lock);

@@ -5,6 +5,7 @@
 #include <set>
 #include <vector>
 
+#include "client/detail/files/local_lock_waiters.h"
 #include "client/detail/quota/allowances.h"
 #include "client/detail/read/extent_cache.h"
 #include "client/detail/read/read_sequences.h"
@@ -141,15 +142,17 @@ struct OpenFile {
   bool loads_ahead = false;  // extents are being loaded for reads that will come
 
   struct Locks {
-    explicit Locks(runtime::Executor& executor) : released(executor) {}
+    explicit Locks(runtime::Executor& executor) : released(executor), local_waiters(executor) {}
     bool taken = false;  // by programs, through this client
     u32 releasing = 0;   // handles that are closing: nobody asks for a lock before their locks are released
-    runtime::Condition released;  // notified when `releasing` is zero
+    u64 requested = 0, answered = 0;  // requests for locks
+    runtime::Condition released;      // notified when `releasing` is zero
     // (owner, handle) of POSIX locks. A close ends those of its owner, whichever handle took them.
     std::set<std::pair<u64, HandleId>> taken_through;
     // Handles with locks, of which a descriptor was closed. If it was the last one, a release is on its way.
     std::set<HandleId> closed;
     std::map<std::tuple<u64, bool, u64>, LockGrant> grants;  // by owner, is flock, and first byte
+    LocalLockWaiters local_waiters;
   } locks;
 
   // Lives while the outcome of a removal of its name is unknown. A replay must allow for either.

@@ -148,6 +148,11 @@ bool LeaseCache::is_unchanged_since(InodeId inode, u64 started) const {
   return entry != nullptr && may_learn(*entry, started);
 }
 
+bool LeaseCache::is_last_grant(InodeId inode, Term term, u64 sequence) const {
+  const Entry* entry = find(inode);
+  return entry != nullptr && entry->term == term && entry->sequence == sequence;
+}
+
 std::optional<u64> LeaseCache::version_of(InodeId inode, u64 started) {
   if (held(inode) != LeaseMode::read || !is_unchanged_since(inode, started)) return std::nullopt;
   u64& version = find(inode)->version;

@@ -53,6 +53,7 @@ class LeaseCache {
   // changed the inode.
   bool has_lasted(InodeId inode, u64 write_since) const;
   bool is_unchanged_since(InodeId inode, u64 started) const;
+  bool is_last_grant(InodeId inode, Term term, u64 sequence) const;
   // A number that stays until the inode changes or its read lease ends, and never comes again. None: it may
   // have changed since `started`.
   std::optional<u64> version_of(InodeId inode, u64 started);

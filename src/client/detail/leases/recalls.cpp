@@ -7,6 +7,8 @@ namespace {
 
 using namespace std::chrono_literals;
 
+constexpr runtime::Duration kWaitersSentWithin = 1s;
+
 using Wanted = Delegations::Wanted;
 Wanted reason_of(const meta::Recall& recall) {
   if (recall.keep_read) return Wanted::to_look;
@@ -17,7 +19,8 @@ Wanted reason_of(const meta::Recall& recall) {
 
 Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
                  LeaseClock& clock, OpenFiles& files, PurgeGuard& purge_guard, WriteLeases& write_leases,
-                 WriteBack& write_back, Delegations& held, Promises& promises, InheritedLeases& inherited)
+                 WriteBack& write_back, Delegations& held, Promises& promises, InheritedLeases& inherited,
+                 LeaseSlices& slices)
     : common_(common),
       session_(session),
       leases_(leases),
@@ -28,7 +31,8 @@ Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& sessio
       write_back_(write_back),
       held_(held),
       promises_(promises),
-      inherited_(inherited) {
+      inherited_(inherited),
+      slices_(slices) {
   if (pushes == nullptr) return;
   pushes->add(meta::Recall::kMethod, [this](net::Request request) { return on_recall(std::move(request)); });
   pushes->add(meta::RecallIdle::kMethod, std::bind_front(&Recalls::on_bulk_recall, this));
@@ -44,16 +48,18 @@ Result<void> Recalls::check_answering() const {
 
 // Runs on the file system's scope, because the connection that brought the recall outlives the file system.
 Task<Result<net::Reply>> Recalls::on_recall(net::Request request) {
-  const meta::Recall recall = co_await wire::decode<meta::Recall>(request.body);
+  const meta::RecallWithMode recall = co_await wire::decode<meta::RecallWithMode>(request.body);
   co_await check_answering();
   const auto done = std::make_shared<runtime::Event>(common_.env.executor());
   common_.scope.spawn(runtime::set_after(obey_and_catch_up(recall), done));
   co_await done->wait();
+  if (!answers_()) co_await check_answering();  // a handover may have overtaken a recall that was put off
   co_return net::Reply{wire::encode(net::Empty{}), {}};
 }
 
-Task<void> Recalls::obey_and_catch_up(meta::Recall recall) {
+Task<void> Recalls::obey_and_catch_up(meta::RecallWithMode recall) {
   co_await inherited_.before_recall(recall.inode);
+  const std::shared_ptr<void> ending = co_await slices_.await_end(recall);
   co_await obey(recall);
   co_await common_.cache->catch_up();
   common_.recorder.commit();  // a successor must not rely on the lease
@@ -185,6 +191,8 @@ Task<void> Recalls::give_back(meta::Recall recall, Wanted wanted) {
     const Result<void> flushed = co_await write_back_.flush(file).result();
     if (!flushed && file->is_buffered()) co_await common_.env.executor().sleep(100ms);
   }
+  if (const FilePtr file = files_.find(inode); file != nullptr && !file->locks.local_waiters.empty())
+    co_await file->locks.local_waiters.send_to_leader(common_.env.now() + kWaitersSentWithin);
   co_await held_.give_back(inode, wanted);
   if (session != session_.id()) co_return;
   // The next client to change the inode may give it to another owner, whose quota is another one.

@@ -3,6 +3,7 @@
 
 #include "client/detail/delegation/delegations.h"
 #include "client/detail/files/purge_guard.h"
+#include "client/detail/leases/lease_slices.h"
 #include "client/detail/leases/promises.h"
 #include "client/detail/leases/write_leases.h"
 #include "client/detail/recovery/inherited_leases.h"
@@ -15,7 +16,8 @@ class Recalls {
  public:
   Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
           LeaseClock& clock, OpenFiles& files, PurgeGuard& purge_guard, WriteLeases& write_leases,
-          WriteBack& write_back, Delegations& held, Promises& promises, InheritedLeases& inherited);
+          WriteBack& write_back, Delegations& held, Promises& promises, InheritedLeases& inherited,
+          LeaseSlices& slices);
 
   // Has everything written back, and uses no lease any more. The leaders still count on them, and will ask.
   Task<void> leave_all();
@@ -28,7 +30,7 @@ class Recalls {
 
  private:
   Task<Result<net::Reply>> on_recall(net::Request request);
-  Task<void> obey_and_catch_up(meta::Recall recall);
+  Task<void> obey_and_catch_up(meta::RecallWithMode recall);
   Task<void> obey(meta::Recall recall);
   Task<void> revoke_unheld(InodeId inode);
   Task<void> return_ranges(FilePtr file);
@@ -48,6 +50,7 @@ class Recalls {
   Delegations& held_;
   Promises& promises_;
   InheritedLeases& inherited_;
+  LeaseSlices& slices_;
   std::function<bool()> answers_ = [] { return true; };
 };
 
