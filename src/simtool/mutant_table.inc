@@ -205,6 +205,8 @@
 {"fenced_session_reads", "meta: the questions of a fenced session are answered"},
 {"fenced_transaction_skips_recalls", "meta: a transaction for a fenced session changes what others hold leases on"},
 {"fenced_waits_for_leases", "meta: a request of a fenced session waits for the leases of others"},
+{"followers_miss_other_changes", "meta: a reader that follows a file is not told of a truncation"},
+{"followers_miss_overwrites", "meta: a reader that follows a file is told only of appended bytes"},
 {"fragment_kept_by_kernel", "client: with the lease of a fragment the kernel's attributes of its directory stay"},
 {"fuse_any_signal_ends_a_call", "fuse: a signal that the program handles ends its call with EINTR"},
 {"fuse_both_renames_win", "fuse: two mounts both succeed with one rename"},

@@ -138,10 +138,8 @@ Task<Result<Inode>> exact_or_estimated(State& state, InodeId inode, bool may_est
     // The caller may be using a write lease, whose recall it would wait for.
     if (round == 1 && state.slices.is_due(inode) && state.leases.granted(inode) != LeaseMode::write)
       co_await state.slices.acquire(inode);
-    meta::GetAttributes get;
-    get.inode = inode;
     const u64 started = state.leases.now();
-    const Result<meta::InodeReply> reply = co_await state.session.ask(inode.shard(), std::move(get)).result();
+    const Result<meta::InodeReply> reply = co_await state.reader.fetch_attributes(inode).result();
     if (reply && state.queries.asked_since(inode, started) && round < kRounds) continue;
     if (reply && is_split(reply->inode)) {
       state.leases.learn_attributes(started, reply->inode);

@@ -167,6 +167,7 @@ Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u6
   const FilePtr file = found->file;
   const bool keep_access_time = found->flags.keep_access_time;
   const bool is_leased = co_await begin_read(state, file);
+  file->last_read = state.env.now();
   const u64 data_version = file->attributes.data_version;
   ReadResult got = co_await read_content(state, file, offset, length, keep_access_time);
   got.is_leased = is_leased;

@@ -10,6 +10,7 @@
 #include "meta/lease_operations.h"
 #include "meta/lock_lease.h"
 #include "meta/service/contested_directories.h"
+#include "meta/service/followed_files.h"
 #include "meta/service/growth_limit.h"
 #include "meta/service/lease_table.h"
 #include "meta/service/lock_queue.h"
@@ -74,6 +75,7 @@ struct LedShard {
   std::map<LeaseSweep::Key, LeaseSweep> sweeps;
   ContestedDirectories contested;
   PurgeWatches purge;
+  FollowedFiles followed;
   std::multiset<InodeId> changing_entries;  // a directory for each change of an entry that is under way
   GrowthLimit growth;                       // while it is full, nobody gets a lease to buffer changes under
 };

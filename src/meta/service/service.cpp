@@ -52,6 +52,15 @@ Result<Buffer> result_of(cluster::ShardReply reply) {
   return std::move(reply.body);
 }
 
+Result<Buffer> with_file_changes(FollowedFiles& followed, const ReadContext& state, const Buffer& request,
+                                 Buffer attributes) {
+  TRY_ASSIGN(const with_changes::GetAttributes op, wire::decode<with_changes::GetAttributes>(request));
+  if (!op.since) return attributes;
+  TRY_ASSIGN(FileChangesReply reply, wire::decode<FileChangesReply>(attributes));
+  reply.changes = followed.follow(state, reply.inode, *op.since);
+  return wire::encode(reply);
+}
+
 }  // namespace
 
 // A request under way. A copy of it that arrives meanwhile gets the same answer.
@@ -421,6 +430,9 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
         (guard.led()->changing_entries.contains(claims.named.front()) ||
          CFS_MUTANT(sharing_estimates_when_idle)))
       co_return wire::encode(FragmentAttributesReply{co_await wire::decode<InodeReply>(*answer.reply), true});
+    if (request.kind == GetAttributes::kKind && answer.reply)
+      co_return with_file_changes(guard.led()->followed, machine.reader(), request.body,
+                                  std::move(*answer.reply));
     if (request.kind == FindFiles::kKind && answer.reply)
       count_found_files(session, request.body, *answer.reply);
     co_return std::move(answer.reply);
@@ -476,6 +488,9 @@ runtime::Task<Result<Buffer>> Service::run_under_leases(cluster::ShardRequest re
   if (guard.led()->growth.is_full(parts_.env.now()) && growth_of(request.kind, request.body) != 0)
     leases_.end_buffering(guard.led(), session, claims.changes);
   leases_.note_changes(*guard.led(), session, claims);
+  if (request.kind == CommitWrite::kKind && guard.led()->followed.contains(claims.named.front()))
+    guard.led()->followed.note_commit(co_await wire::decode<CommitWrite>(request.body),
+                                      (co_await wire::decode<InodeReply>(*result)).inode);
   if (change_listener_) change_listener_(request.shard, claims.changes, true);
   const DecodedRequest::Effect effect = decoded->effect_of(*result);
   for (const InodeId inode : effect.unlocked) leases_.lock_released(*guard.led(), inode);

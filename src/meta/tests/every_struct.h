@@ -23,6 +23,7 @@
 #include "meta/detail/unknown.h"
 #include "meta/exports.h"
 #include "meta/feed/log.h"
+#include "meta/file_changes.h"
 #include "meta/gateways.h"
 #include "meta/get_files.h"
 #include "meta/history/commands.h"
@@ -30,6 +31,7 @@
 #include "meta/lease_operations.h"
 #include "meta/level.h"
 #include "meta/lock_holder.h"
+#include "meta/lock_lease.h"
 #include "meta/lock_messages.h"
 #include "meta/metadata_space.h"
 #include "meta/mounted_volume.h"
@@ -122,5 +124,6 @@
   X(CountDeletedBytes) X(RepackRegions) X(ConsolidateRegions) X(QueueListedFiles) X(LimitGrowth) X(LogChanges) X(DetachSession) X(RoutedKeepAlive) \
   X(AuditInodes) X(AuditDentries) X(AuditExtents) X(AuditPending) X(RepairInode) X(RepairDentry) \
   X(ContentLookup) X(NodeUsage) \
-  X(SetQueuedLock) X(LockTurn) X(KeepLockPlaces) X(FinishCloses) X(ListLocks) X(DescribeLocks)
+  X(SetQueuedLock) X(LockTurn) X(KeepLockPlaces) X(FinishCloses) X(ListLocks) X(DescribeLocks) \
+  X(AcquireLockLease) X(RecallWithMode) X(with_changes::GetAttributes)
 // clang-format on

@@ -139,6 +139,7 @@ struct OpenFile {
   } quota;
 
   ReadSequences reads;
+  std::optional<runtime::Instant> last_read;
   bool loads_ahead = false;  // extents are being loaded for reads that will come
 
   struct Locks {

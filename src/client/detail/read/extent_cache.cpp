@@ -65,15 +65,33 @@ void ExtentCache::overwrite(u64 version, const std::vector<meta::Extent>& extent
   version_ = version;
   for (const meta::Extent& extent : extents) {
     const u64 end = extent.offset + extent.length;
-    for (const meta::Extent& old : in(extent.offset, end)) {
-      if (CFS_MUTANT(client_own_write_keeps_old_extents)) return;
-      extents_.erase(old.offset);
-      memory_ -= memory_of(old);
-      if (old.offset < extent.offset) put(meta::part_of(old, old.offset, extent.offset));
-      if (old.offset + old.length > end) put(meta::part_of(old, end, old.offset + old.length));
-    }
+    if (CFS_MUTANT(client_own_write_keeps_old_extents) && !in(extent.offset, end).empty()) return;
+    cut(extent.offset, end);
     put(extent);
     note_known(extent.offset, end);
+  }
+}
+
+void ExtentCache::advance(u64 version, const meta::FileChanges& changes) {
+  version_ = version;
+  make_room(limit_);
+  for (const auto& [offset, length] : changes.ranges) {
+    cut(offset, offset + length);
+    if (changes.extents)
+      note_known(offset, offset + length);
+    else
+      note_unknown(offset, offset + length);
+  }
+  if (changes.extents)
+    for (const meta::Extent& extent : *changes.extents) put(extent);
+}
+
+void ExtentCache::cut(u64 offset, u64 end) {
+  for (const meta::Extent& old : in(offset, end)) {
+    extents_.erase(old.offset);
+    memory_ -= memory_of(old);
+    if (old.offset < offset) put(meta::part_of(old, old.offset, offset));
+    if (old.offset + old.length > end) put(meta::part_of(old, end, old.offset + old.length));
   }
 }
 
@@ -96,6 +114,14 @@ void ExtentCache::note_known(u64 offset, u64 end) {
     at = known_.erase(at);
   }
   known_[offset] = end;
+}
+
+void ExtentCache::note_unknown(u64 offset, u64 end) {
+  if (offset >= end) return;
+  note_known(offset, end);  // so that one range contains it
+  const auto outer = known_.extract(std::prev(known_.upper_bound(offset)));
+  if (outer.key() < offset) known_[outer.key()] = offset;
+  if (end < outer.mapped()) known_[end] = outer.mapped();
 }
 
 std::optional<u64> ExtentCache::first_unknown(u64 offset, u64 end) const {

@@ -5,7 +5,7 @@
 #include <optional>
 #include <vector>
 
-#include "meta/types.h"
+#include "meta/file_changes.h"
 
 namespace claudefs::client {
 
@@ -23,6 +23,7 @@ class ExtentCache {
   void learn(u64 offset, u64 end, std::vector<meta::Extent> extents);
   // This client has committed these extents, and that made `version` of the one before it.
   void overwrite(u64 version, const std::vector<meta::Extent>& extents);
+  void advance(u64 version, const meta::FileChanges& changes);  // those since version()
   // The first byte of [offset, end) whose extent is not known.
   std::optional<u64> first_unknown(u64 offset, u64 end) const;
   struct Range {
@@ -48,7 +49,9 @@ class ExtentCache {
  private:
   bool contradicts(const meta::Extent& extent) const;
   void put(meta::Extent extent);
+  void cut(u64 offset, u64 end);
   void note_known(u64 offset, u64 end);
+  void note_unknown(u64 offset, u64 end);
 
   u64 version_ = 0;
   u64 limit_ = kMemoryMost;  // of the last make_room()

@@ -6,6 +6,7 @@
 namespace claudefs::client {
 namespace {
 constexpr int kAttempts = 64;
+constexpr runtime::Duration kFollowedFor = std::chrono::seconds(60);  // after a read
 constexpr std::size_t kMinPlacesPrefetched = 16;  // fewer are probably in the segment of the read itself
 constexpr u64 kLookBack = 4_MiB;
 // The cache also keeps what was just read, and that is as much as what is ahead.
@@ -29,9 +30,30 @@ Task<Result<void>> Reader::ensure_current(FilePtr file) {
   // a page of a listing.
   if (leases_.attributes(file->id()) != nullptr) co_return Result<void>();
   const u64 started = leases_.now();
-  const meta::InodeReply reply = co_await session_.ask(file->id().shard(), meta::GetAttributes(file->id()));
+  const meta::InodeReply reply = co_await fetch_attributes(file->id());
   (void)files_.learn(started, reply.inode);
   co_return Result<void>();
+}
+
+Task<Result<meta::InodeReply>> Reader::fetch_attributes(InodeId inode) {
+  FilePtr file = is_in_snapshot(inode) ? nullptr : files_.find(inode);
+  if (file != nullptr && file->last_read && common_.env.now() - *file->last_read < kFollowedFor)
+    return fetch_changes(std::move(file));
+  return session_.ask(inode.shard(), meta::GetAttributes(inode));
+}
+
+Task<Result<meta::InodeReply>> Reader::fetch_changes(FilePtr file) {
+  const SessionId session = session_.id();
+  meta::with_changes::GetAttributes get;
+  get.inode = file->id();
+  get.since = file->extents.version();
+  const meta::FileChangesReply reply = co_await session_.ask(file->id().shard(), get);
+  session_.server_clock().saw(reply.inode.changed);
+  if (reply.changes && file->extents.version() == get.since && session == session_.id()) {
+    file->extents.advance(reply.inode.data_version, *reply.changes);
+    (void)files_.present(reply.inode);
+  }
+  co_return meta::InodeReply{reply.inode};
 }
 
 // Large files share a budget beyond what any file may keep.

@@ -16,6 +16,8 @@ class Reader {
       : common_(common), session_(session), files_(files), leases_(leases), write_leases_(write_leases) {}
   // Makes sure that what is cached of the file is what the servers have.
   Task<Result<void>> ensure_current(FilePtr file);
+  // Asks the shard. Of a file that is being read, this also updates the cached extents.
+  Task<Result<meta::InodeReply>> fetch_attributes(InodeId inode);
   // Loads the extents in [offset, end). If some are missing, asks for `ask_for` bytes at least. `is_random`:
   // any of them may be read next.
   Task<Result<void>> load_extents(FilePtr file, u64 offset, u64 end, u64 ask_for = 64_MiB,
@@ -34,6 +36,7 @@ class Reader {
   AheadBudget budget() const;
 
  private:
+  Task<Result<meta::InodeReply>> fetch_changes(FilePtr file);
   u64 extent_limit(const OpenFile& file) const;
   void prefetch_places(const std::vector<meta::Extent>& extents, u64 needed_end);
   u64 known_ahead(const FilePtr& file, u64 offset, u64 end);
