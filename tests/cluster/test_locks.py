@@ -1,16 +1,17 @@
-"""Locks over several mounts: closes, the order and cost of waits, the listing, and real HDF5 and SQLite."""
+"""Locks over several mounts: closes, the order and cost of waits, the listing, and real programs."""
 import contextlib
 import fcntl
 import json
 import multiprocessing
 import os
+import shutil
 import sqlite3
 import struct
 import time
 from pathlib import Path
 from unittest import mock
 
-from lib import Playground, Skip, call, check, claudefs, mount_metrics, must, release, wait_for
+from lib import Playground, Skip, call, check, check_timing, claudefs, mount_metrics, must, release, wait_for
 from snapshot_tools import admin
 
 SCENARIO = {"area": "client", "limit": 600, "gate": ["closes", "order", "listing"]}
@@ -30,6 +31,38 @@ def rank(number, path, barrier):
 paths = sys.argv[2:]
 barrier = multiprocessing.Barrier(len(paths))
 ranks = [multiprocessing.Process(target=rank, args=(*each, barrier)) for each in enumerate(paths)]
+for each in ranks: each.start()
+for each in ranks: each.join()
+sys.exit(any(each.exitcode for each in ranks))
+"""
+
+HDF5_SWMR = """
+import multiprocessing, sys, time, h5py
+def write(path):
+    with h5py.File(path, "w", libver="latest") as file:
+        table = file.create_dataset("rows", (0, 64), "f8", maxshape=(None, 64), chunks=(16, 64))
+        file.swmr_mode = True
+        barrier.wait(30), barrier.wait(30)
+        for row in range(rows):
+            table.resize((row + 1, 64))
+            table[row] = row
+            table.flush()
+            time.sleep(0.02)
+        barrier.wait(100)
+def follow(path):
+    barrier.wait(30)
+    with h5py.File(path, "r", libver="latest", swmr=True) as file:
+        table, seen = file["rows"], 0
+        barrier.wait(30)
+        while seen < rows:
+            table.refresh()
+            for seen, values in enumerate(table[seen:], seen + 1):
+                assert all(values == seen - 1)
+            time.sleep(0.01)
+        barrier.wait(100)
+rows, paths = int(sys.argv[1]), sys.argv[2:]
+barrier = multiprocessing.Barrier(len(paths))
+ranks = [multiprocessing.Process(target=follow if n else write, args=(path,)) for n, path in enumerate(paths)]
 for each in ranks: each.start()
 for each in ranks: each.join()
 sys.exit(any(each.exitcode for each in ranks))
@@ -135,6 +168,16 @@ def rpcs(pg):
                for number in range(4))
 
 
+@contextlib.contextmanager
+def at_most_rpcs(pg, limit, count, what):
+    """They include keep-alives, of which a busy machine sends more. Yields a list that then holds the figure."""
+    before, figure = rpcs(pg), []
+    yield figure
+    each = (rpcs(pg) - before) / count
+    figure.append(f"{each:.1f} RPCs for {what}")
+    check_timing(each <= limit, figure[0])
+
+
 def cost(pg, mounts):
     paths = new_file(mounts, "cost")
 
@@ -179,38 +222,101 @@ def listing(pg, mounts):
     wait_for(lambda: not listed(pg, wanted), 30, "the end of all locks")
 
 
-def hdf5(mounts, turns):
+def run_h5py(program, count, paths):
     if call(["/usr/bin/python3", "-c", "import h5py"]).code != 0:
         raise Skip("python3-h5py is not installed")
-    must(["/usr/bin/python3", "-c", HDF5_TURNS, str(turns), *(f"{mount}/turns.h5" for mount in mounts)], 250)
+    must(["/usr/bin/python3", "-c", program, str(count), *paths], 250)
+
+
+def hdf5(mounts, turns):
+    run_h5py(HDF5_TURNS, turns, [f"{mount}/turns.h5" for mount in mounts])
+
+
+def swmr(pg, mounts):
+    with at_most_rpcs(pg, 6, 300, "a row of SWMR") as figure:
+        run_h5py(HDF5_SWMR, 300, [f"{mount}/swmr.h5" for mount in mounts[:3]])
+    return figure[0]
 
 
 def sqlite(pg, mounts):
-    paths = [f"{mount}/jobs.db" for mount in mounts]
+    paths = [f"{mount}/jobs.db" for mount in mounts] * 2
     with contextlib.closing(sqlite3.connect(paths[0])) as database:
         database.execute("create table results(rank, number)")
 
     def work(rank, path, _):
-        for number in range(10):
-            # SQLite polls, so on a busy machine a job can starve for longer than Python's five seconds.
-            with contextlib.closing(sqlite3.connect(path, timeout=100)) as database, database:
+        for number in range(15):
+            with contextlib.closing(sqlite3.connect(path)) as database, database:
+                database.execute("select count(*) from results").fetchall()
                 database.execute("insert into results values(?, ?)", (rank, number))
             time.sleep(0.1)
 
-    before = rpcs(pg)
-    ranks(work, paths * 2)
-    each = (rpcs(pg) - before) / 80
+    with at_most_rpcs(pg, 20, 15 * len(paths), "a transaction") as figure:
+        ranks(work, paths)
     with contextlib.closing(sqlite3.connect(paths[1])) as database:
         found = [database.execute(query).fetchone()[0]
                  for query in ("select count(*) from results", "pragma integrity_check")]
-    check(found == [80, "ok"], f"the database has {found}")
-    return f"{each:.0f} RPCs for a transaction"
+    check(found == [15 * len(paths), "ok"], f"the database has {found}")
+    return figure[0]
+
+
+def add_to_store(path, position):
+    """The system calls of an add to PyTorch's FileStore. Returns the end of what it has read."""
+    fd = os.open(path, os.O_RDWR | os.O_CREAT)
+    fcntl.flock(fd, fcntl.LOCK_EX)
+    size, value = os.lseek(fd, 0, os.SEEK_END), b"0"
+    os.lseek(fd, position, os.SEEK_SET)
+    while os.lseek(fd, 0, os.SEEK_CUR) < size:
+        value = os.read(fd, struct.unpack("I", os.read(fd, 4))[0])
+    for text in (b"/key", b"%06d" % (int(value) + 1)):
+        os.write(fd, struct.pack("I", len(text)))
+        os.write(fd, text)
+    fcntl.flock(fd, fcntl.LOCK_UN)
+    os.close(fd)
+    return size
+
+
+def count_in_store(paths):
+    def work(_, path, barrier):
+        position = 0
+        barrier()
+        for _ in range(100):
+            position = add_to_store(path, position)
+
+    ranks(work, paths)
+    total = int(Path(paths[0]).read_bytes()[-6:])
+    check(total == 100 * len(paths), f"the adds have counted to {total}")
+
+
+def file_store(pg, mounts):
+    with at_most_rpcs(pg, 6, 400, "an add to a FileStore") as figure:
+        count_in_store([f"{mount}/store" for mount in mounts])
+    count_in_store([f"{mount}/crowded-store" for mount in mounts] * 3)
+    return figure[0]
+
+
+def remove_together(mounts):
+    def work(rank, mount, barrier):
+        for step in range(5):
+            top = f"{mount}/checkpoint{step}"
+            if rank == 0:
+                os.makedirs(f"{top}/model")
+                for number in range(16):
+                    Path(top, "model", str(number)).write_bytes(bytes(5000))
+            barrier()
+            began = time.monotonic()
+            shutil.rmtree(top, ignore_errors=True)
+            check_timing(time.monotonic() - began < 0.9, "a removal has waited for a dentry to expire")
+            barrier()
+            check(not os.path.exists(f"{top}/model/0"), "a removed name is still visible")
+
+    ranks(work, mounts)
 
 
 def older_mount(pg, mounts):
     with mock.patch.dict(os.environ, CLAUDEFS_BIN=release("CLAUDEFS_0_4_0")):
         older = pg.mount_again("older")
     order(pg, [mounts[0], older], "order-with-older")
+    count_in_store([f"{mount}/store-with-older" for mount in (*mounts[:2], older)])
     pg.umount(older)
 
 
@@ -220,7 +326,8 @@ def run(context):
     turns = context.pick(40, 200, 2000)
     figures = []
     for step, *arguments in ((closes, mounts, turns), (many_closes, mounts), (order, pg, mounts), (cost, pg, mounts),
-                             (listing, pg, mounts), (hdf5, mounts, turns // 2), (sqlite, pg, mounts),
+                             (listing, pg, mounts), (hdf5, mounts, turns // 2), (swmr, pg, mounts),
+                             (sqlite, pg, mounts), (file_store, pg, mounts), (remove_together, mounts),
                              (older_mount, pg, mounts)):
         if not context.only or step.__name__ in context.only:
             figures.append(context.steps.run(step.__name__, step, *arguments, limit=300).get("figures"))
