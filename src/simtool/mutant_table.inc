@@ -217,7 +217,6 @@
 {"fuse_notice_overtakes_lane", "fuse: a notice does not wait for the replies of other reactors"},
 {"fuse_overlooks_held_back_close", "fuse: a close that waits behind background requests counts as seen"},
 {"fuse_reader_overtakes_retry", "fuse: a reader gets passthrough before a redirected writer has retried its open"},
-{"fuse_recall_waits_for_blocked_change", "fuse: two mounts that remove names in one directory wait until its dentries expire"},
 {"fuse_renamed_name_stays_cached", "fuse: a path walk overtakes the invalidation of a stale renamed name"},
 {"fuse_second_try_at_once", "fuse: a program tries again before a moved directory is in place"},
 {"fuse_serves_crashing_request", "fuse: a request that crashes each process is served again"},

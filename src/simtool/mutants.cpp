@@ -420,7 +420,6 @@ constexpr UnitTest kUnitTests[] = {
     {"lock_crossed_by_unlock_stays", "test_client", "LocalLocksTest.*", true},
     {"followers_", "test_client", "FollowersTest.*", true},
     {"lock_local_waiters_", "test_client", "LocalLocksTest.*", true},
-    {"fuse_recall_waits_for_blocked_change", "test_access_fuse", "RenamedDentryTest.*", true},
     {"lock_turn_wakes_all", "test_client", "LockQueueTest.*", true},
     {"fuse_overlooks_held_back_close", "test_access_fuse", "MountLocksTest.*", true},
     {"lock_granted_to_two", "test_meta", "FileLocks.ranges_split_join_and_exclude_as_bytes_do", true},

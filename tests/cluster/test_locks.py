@@ -303,9 +303,7 @@ def remove_together(mounts):
                 for number in range(16):
                     Path(top, "model", str(number)).write_bytes(bytes(5000))
             barrier()
-            began = time.monotonic()
             shutil.rmtree(top, ignore_errors=True)
-            check_timing(time.monotonic() - began < 0.9, "a removal has waited for a dentry to expire")
             barrier()
             check(not os.path.exists(f"{top}/model/0"), "a removed name is still visible")
 

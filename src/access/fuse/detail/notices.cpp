@@ -12,7 +12,6 @@ namespace {
 
 constexpr runtime::Duration kKernelTakes = std::chrono::seconds(1);
 constexpr runtime::Duration kTellAgain = std::chrono::milliseconds(1);
-constexpr runtime::Duration kChangeIsBlockedAfter = std::chrono::milliseconds(50);
 constexpr runtime::Duration kUnhookWithin = std::chrono::milliseconds(20);
 constexpr runtime::Duration kUnhookOnTheWay = std::chrono::milliseconds(100);
 
@@ -139,22 +138,6 @@ Task<void> Session::invalidate_name(InodeId parent, std::string name) {
   else
     context_.dentries.remove(place);
   context_.renamed.end_invalidation(move);
-}
-
-// A caller that already waits for the lock may get it before the invalidations, and then wait for them. So a
-// change that is merely slow is given some time.
-bool Session::guard_names(InodeId directory, const std::vector<std::string>& names,
-                          std::shared_ptr<runtime::Event> invalidated) {
-  const auto holder = std::ranges::find_if(pending_, [&](const auto& each) {
-    const Pending& pending = *each.second;
-    return pending.changed_directory == directory && !pending.answered &&
-           env_.now() - pending.started >= kChangeIsBlockedAfter;
-  });
-  if (holder == pending_.end() || ended_ || paused_ || CFS_MUTANT(fuse_recall_waits_for_blocked_change))
-    return false;
-  auto guarded = context_.renamed.guard_recalled(directory, names, holder->second->thread);
-  scope_.spawn(context_.renamed.end_guards_after(std::move(invalidated), std::move(guarded)));
-  return true;
 }
 
 // If the kernel finds a directory under a second name, it moves the directory there. That needs a lock; if a

@@ -1,7 +1,5 @@
 #include "access/fuse/detail/renamed_dentries.h"
 
-#include <algorithm>
-
 #include "access/fuse/kernel/names.h"
 #include "base/log.h"
 #include "base/mutant.h"
@@ -57,28 +55,6 @@ void RenamedDentries::end_invalidation(const MovePtr& move) {
   if (is_guarded(move)) remove(move->to);
 }
 
-std::vector<RenamedDentries::MovePtr> RenamedDentries::guard_recalled(InodeId directory,
-                                                                      const std::vector<std::string>& names,
-                                                                      u32 thread) {
-  std::vector<MovePtr> guarded;
-  for (const std::string& name : names) {
-    const auto move = std::make_shared<Move>(Move{.to = {directory, name},
-                                                  .expires_at = env_.now() + kMaxNameTimeout + kJiffyRounding,
-                                                  .is_recalled = true});
-    if (const Dentry* dentry = dentries_.find(move->to)) move->inode = dentry->inode;
-    if (guarded_.try_emplace(move->to, move).second) guarded.push_back(move);
-  }
-  if (!guarded.empty()) std::ranges::min(guarded, {}, &Move::to)->thread = thread;
-  invalidate_.attributes(directory);
-  return guarded;
-}
-
-runtime::Task<void> RenamedDentries::end_guards_after(std::shared_ptr<runtime::Event> invalidated,
-                                                      std::vector<MovePtr> guarded) {
-  co_await invalidated->wait();
-  for (const MovePtr& move : guarded) end_invalidation(move);
-}
-
 bool RenamedDentries::is_guarded(const MovePtr& move) const {
   const auto at = guarded_.find(move->to);
   return at != guarded_.end() && at->second == move;
@@ -111,7 +87,6 @@ runtime::Task<void> RenamedDentries::validate(InodeId directory, u32 thread) {
     if ((found && found->id == move->inode) || CFS_MUTANT(fuse_renamed_name_stays_cached)) continue;
     if (co_await wait_until_unguarded(move, move->expires_at)) continue;
     remove(move->to);
-    if (move->is_recalled) continue;  // the recall has ended the caching of the directory's files
     // A dentry without a timeout needs no invalidation, so the stall cannot repeat meanwhile.
     (places_.of(move->inode) ? cache_directories_from_ : cache_files_from_) =
         env_.now() + kUncachedAfterStall;

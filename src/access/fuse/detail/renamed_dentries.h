@@ -1,6 +1,5 @@
 // A rename carries a dentry's timeout to a name that no lease may cover, and its invalidation can run only
-// after the rename has returned. This guards the name in between: docs/architecture/kernel.md. The same guard
-// serves the names of a recalled directory whose lock a blocked change holds.
+// after the rename has returned. This guards the name in between: docs/architecture/kernel.md.
 #pragma once
 
 #include <functional>
@@ -34,7 +33,6 @@ class RenamedDentries {
     bool invalidating = false;
     InodeId inode{};
     runtime::Instant expires_at{};
-    bool is_recalled = false;  // not renamed
   };
   using MovePtr = std::shared_ptr<Move>;
   MovePtr begin_move(Move move);
@@ -45,11 +43,6 @@ class RenamedDentries {
   // Returns the move in progress to `place`, if any, for end_invalidation().
   MovePtr begin_invalidation(const Place& place);
   void end_invalidation(const MovePtr& move);
-
-  // `thread` holds the directory's lock.
-  std::vector<MovePtr> guard_recalled(InodeId directory, const std::vector<std::string>& names, u32 thread);
-  runtime::Task<void> end_guards_after(std::shared_ptr<runtime::Event> invalidated,
-                                       std::vector<MovePtr> guarded);
 
   // If so, the kernel must not cache the directory's attributes, and a GETATTR must await validate().
   bool guards(InodeId directory) const;

@@ -34,12 +34,6 @@ bool may_be_given_up(const Request& request) {
   }
 }
 
-bool changes_entries(const Request& request) {
-  constexpr std::array<u32, 9> kChanges{FUSE_UNLINK, FUSE_RMDIR,   FUSE_RENAME, FUSE_RENAME2, FUSE_CREATE,
-                                        FUSE_MKDIR,  FUSE_SYMLINK, FUSE_MKNOD,  FUSE_LINK};
-  return std::ranges::count(kChanges, request.opcode()) != 0;
-}
-
 }  // namespace
 
 Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> device,
@@ -197,7 +191,6 @@ Task<void> Session::initialise(Request request) {
 
 Task<void> Session::serve(Request request, Buffer packet) {
   Pending pending{env_.now(), request.header.pid, may_be_given_up(request), false, std::move(packet)};
-  if (changes_entries(request)) pending.changed_directory = request.node();
   const u64 unique = request.header.unique;
   struct Registration {
     Session& session;

@@ -35,8 +35,6 @@ class Session final : public FuseSession, public Notifier, public client::LoanUs
   Task<void> invalidate_pages(InodeId inode, u64 offset, u64 length) override;
   Task<void> raise_size(InodeId inode, u64 size) override;
   Task<void> invalidate_name(InodeId parent, std::string name) override;
-  bool guard_names(InodeId directory, const std::vector<std::string>& names,
-                   std::shared_ptr<runtime::Event> invalidated) override;
   Task<void> catch_up() override;
   Task<void> invalidate_all_attributes() override;  // recovery.cpp
 
@@ -56,9 +54,8 @@ class Session final : public FuseSession, public Notifier, public client::LoanUs
     u32 thread = 0;  // the thread that asks
     bool may_be_given_up = true;
     bool answered = false;
-    Buffer packet;                // of a request that a handover may pass on
-    bool is_parked = false;       // until the recovery has ended
-    InodeId changed_directory{};  // its caller holds the lock of that
+    Buffer packet;           // of a request that a handover may pass on
+    bool is_parked = false;  // until the recovery has ended
   };
 
   Task<void> read_requests();

@@ -13,7 +13,6 @@ using namespace std::chrono_literals;
 constexpr std::size_t kMaxListedNames = 256;         // of one place; GivenNames has more
 constexpr std::size_t kInvalidationsTogether = 256;  // each may need a thread
 constexpr runtime::Duration kTidyNamesEvery = 10ms;
-constexpr runtime::Duration kTryGuardEvery = 25ms;
 // A recall may have to wait for a name's timeout, so that is a fraction of the time since the last recall.
 constexpr int kQuietTimePerTimeout = 5;
 constexpr runtime::Duration kContendedFor = kQuietTimePerTimeout * kMaxNameTimeout;
@@ -146,28 +145,13 @@ runtime::Task<void> CachedNames::revoke(InodeId place, client::Recalled recalled
     names.push_back(name);
     last = std::max(last, until);
   }
-  if (!names.empty()) co_await invalidate_or_guard(given.directory, std::move(names), last);
+  for (std::size_t sent = 0; sent < names.size() && env_.now() < last; sent += kInvalidationsTogether)
+    co_await invalidate_together(
+        given.directory,
+        std::span(names).subspan(sent, std::min(kInvalidationsTogether, names.size() - sent)), last);
   if (given.unlisted_until > env_.now()) co_await env_.executor().sleep_until(given.unlisted_until);
   // Without a lease that is being returned, a new one may have covered further names meanwhile.
   if (recalled != client::Recalled::not_held) given_.erase(place);
-}
-
-// Two mounts that change a directory at once each hold its lock, and each change waits for the other's
-// recall.
-runtime::Task<void> CachedNames::invalidate_or_guard(InodeId directory, std::vector<std::string> names,
-                                                     runtime::Instant limit) {
-  const auto done = std::make_shared<runtime::Event>(env_.executor());
-  scope_.spawn(runtime::set_after(invalidate_all(directory, names, limit), done));
-  while (!co_await done->wait_until(env_.now() + kTryGuardEvery))
-    if (notifier_.guard_names(directory, names, done)) break;
-}
-
-runtime::Task<void> CachedNames::invalidate_all(InodeId directory, std::vector<std::string> names,
-                                                runtime::Instant limit) {
-  for (std::size_t sent = 0; sent < names.size() && env_.now() < limit; sent += kInvalidationsTogether)
-    co_await invalidate_together(
-        directory, std::span(names).subspan(sent, std::min(kInvalidationsTogether, names.size() - sent)),
-        limit);
 }
 
 runtime::Task<void> CachedNames::invalidate_together(InodeId directory, std::span<const std::string> names,

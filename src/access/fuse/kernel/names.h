@@ -57,10 +57,6 @@ class CachedNames {
   runtime::Instant cached_until(InodeId parent, const std::string& name) const;
   void note_move(InodeId parent, const std::string& name, runtime::Instant until);
   void note_contention(InodeId place);
-  runtime::Task<void> invalidate_or_guard(InodeId directory, std::vector<std::string> names,
-                                          runtime::Instant limit);
-  runtime::Task<void> invalidate_all(InodeId directory, std::vector<std::string> names,
-                                     runtime::Instant limit);
   runtime::Task<void> invalidate_together(InodeId directory, std::span<const std::string> names,
                                           runtime::Instant limit);
 

@@ -2,12 +2,10 @@
 // earlier requests about that inode.
 #pragma once
 
-#include <memory>
 #include <string>
-#include <vector>
 
 #include "base/ids.h"
-#include "runtime/sync.h"
+#include "runtime/task.h"
 
 namespace claudefs::access::fuse {
 
@@ -26,12 +24,6 @@ class Notifier {
   virtual runtime::Task<void> raise_size(InodeId inode, u64 size) = 0;
   // It waits for the directory's lock.
   virtual runtime::Task<void> invalidate_name(InodeId parent, std::string name) = 0;
-  // If a change has long held the directory's lock, makes path walks wait for those of `names` that become
-  // stale, until `invalidated` is set or they expire. Returns false if it has not done that.
-  virtual bool guard_names(InodeId /*directory*/, const std::vector<std::string>& /*names*/,
-                           std::shared_ptr<runtime::Event> /*invalidated*/) {
-    return false;
-  }
   // Where several reactors reply, a notification waits for their replies, and later replies wait for it. This
   // waits until the kernel has all that came before.
   virtual runtime::Task<void> catch_up() { co_return; }

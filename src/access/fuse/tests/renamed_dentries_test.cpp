@@ -130,30 +130,6 @@ TEST_F(RenamedDentryTest, AHandoverWaitsForTheInvalidation) {
   session_->take_back();
 }
 
-// The local change holds the directory's lock, and may itself be waiting for the other mount.
-TEST_F(RenamedDentryTest, ARecallDoesNotWaitForABlockedChangeButTheNextWalkDoes) {
-  create("own");
-  ASSERT_EQ(lookup("result").entry_valid, 1u);
-  wire_.notices.clear();
-  wire_.notice_takes = 500ms;
-  const runtime::Duration usual = std::exchange(cluster_.router.delay, 300ms);
-  const u64 blocked = post(FUSE_UNLINK, FUSE_ROOT_ID, name("own"));
-  world_.run_for(1ms);
-  cluster_.router.delay = usual;
-  const runtime::Instant began = world_.now();
-  ASSERT_TRUE(sim::run(world_, node_, other_->unlink(meta::kRootInode, "result", {})).value());
-  EXPECT_LT(world_.now() - began, 100ms);
-  ++thread_;
-  EXPECT_EQ(ask(FUSE_GETATTR, FUSE_ROOT_ID, bytes_of(fuse_getattr_in{})).error, 0);
-  EXPECT_TRUE(is_invalidated("result"));
-  EXPECT_TRUE(answered(blocked));
-  world_.run_for(600ms);
-  EXPECT_TRUE(std::ranges::any_of(wire_.notices, [](const Answer& notice) {
-    return notice.error == int{FUSE_NOTIFY_INVAL_INODE} &&
-           notice.as<fuse_notify_inval_inode_out>().ino == FUSE_ROOT_ID;
-  }));
-}
-
 TEST_F(RenamedDentryTest, ARenameUnderALeaseInvalidatesNoName) {
   rename(FUSE_ROOT_ID, "result", FUSE_ROOT_ID, "kept");
   world_.run_for(10ms);
