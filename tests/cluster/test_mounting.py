@@ -15,6 +15,7 @@ from lib import (IS_ROOT, Playground, Skip, call, check, check_timing, children_
 SCENARIO = {"area": "client", "limit": 120, "gate": ["again_at_once", "fstab", "ordinary_user", "busy", "metrics", "queues"]}
 
 TABLE = [("again_at_once", 30), ("fstab", 60), ("ordinary_user", 30), ("signals", 30), ("busy", 30), ("metrics", 60),
+         ("request_timeout", 60),
          ("pid_file_inside", 30), ("replaced_elsewhere", 60), ("moved_for_a_user", 30), ("hanging", 30), ("queues", 60), ("no_majority", 60)]
 NEW_MOUNTS = 0x00020000  # CLONE_NEWNS
 PIDFD_GETFD = 438
@@ -206,6 +207,20 @@ class Mounting:
             must([claudefs(), "mount", "--replace", where], 40, env=self.env)
             check(shows("second") and not shows("first"), "the page of the mount's next process")
         must([claudefs(), "umount", where], 20, env=self.env)
+
+    def request_timeout(self):
+        """A file stands in for the sysctl, which would end other mounts."""
+        sysctl, value = "/proc/sys/fs/fuse/max_request_timeout", os.path.join(self.work, "timeout")
+        if not IS_ROOT or not os.path.exists(sysctl):
+            raise Skip("needs root, and Linux 6.15")
+        where = os.path.join(self.work, "timed")
+        os.mkdir(where)
+        with open(value, "w") as file:
+            file.write("30\n")
+        script = 'mount --bind "$1" "$2" && "$0" mount "$3" "$4" --cluster "$5" && "$0" umount "$4"'
+        done = must(["unshare", "--mount", "sh", "-c", script, claudefs(), value, sysctl, self.pg.address(1), where,
+                     self.pg.cluster_file], 40, env=self.env)
+        check("after 30 s: set fs.fuse.max_request_timeout to 0" in done.err, f"there is no warning: {done.err}")
 
     def pid_file_inside(self):
         where = os.path.join(self.work, "with pid")

@@ -324,6 +324,17 @@ std::string fallback_warnings(const runtime::UnusedPaths& unused) {
   return out;
 }
 
+// Linux 6.15 and later can abort a connection when one of its requests has waited so many seconds.
+void warn_of_request_timeout() {
+  for (const char* name : {"default_request_timeout", "max_request_timeout"})
+    if (const int seconds =
+            std::atoi(read_file(fmt::format("/proc/sys/fs/fuse/{}", name)).value_or("").c_str()))
+      fmt::print(stderr,
+                 "warning: an outage or a wait for a lock ends the mount after {} s: set fs.fuse.{} to 0, "
+                 "and mount again\n",
+                 seconds, name);
+}
+
 Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
   TRY_ASSIGN(daemon.transport, parse_transport(options.network));
   if (!options.log_file.empty()) options.log_file = absolute_path(options.log_file);
@@ -499,6 +510,7 @@ Result<void> run(MountFlags options, bool for_mount8) {
                 "--pid-file lies in the mount itself: give a file outside of it, as in /run");
   if (options.fake) return {};
   TRY(access::fuse::check_mount_point(daemon.mount));  // check this before waiting for the cluster
+  warn_of_request_timeout();
   if (!daemon.disk_cache.warning.empty())
     std::fprintf(stderr, "warning: %s\n", daemon.disk_cache.warning.c_str());
   if (!daemon.passthrough.directory.empty())
