@@ -63,7 +63,7 @@ def stop_during_a_notice(pid):
 
 
 def dies(pg, name, number, uring, is_replaced):
-    mount = pg.mount_again(name, options="recovery=off,uring=" + uring)
+    mount = pg.mount_again(name, options="recovery=off,page_cache=all,uring=" + uring)
     if is_replaced:
         must([claudefs(), "mount", "--replace", mount])
     pid_file = os.path.join(pg.directory, name + ".pid")
