@@ -61,7 +61,8 @@ class Op:
         return self.client.startswith("mount")
 
     def is_cached_view(self, caches_all):
-        return self.kind == "read" and self.is_on_mount and (self.how in CACHED_VIEWS or caches_all and self.how != "direct")
+        is_cached = self.how in CACHED_VIEWS or caches_all and self.how != "direct"
+        return self.kind == "read" and self.is_on_mount and is_cached
 
     def overlaps(self, other):
         return other.begin < self.end and other.end > self.begin

@@ -23,7 +23,8 @@ class Context:
         system_call(SETUP, 1, ctypes.addressof(self.id))
 
     def transfer(self, opcode, fd, address, length, offset):
-        request = ctypes.create_string_buffer(struct.pack("QIIHhIQQq16x", 0, 0, 0, opcode, 0, fd, address, length, offset))
+        fields = struct.pack("QIIHhIQQq16x", 0, 0, 0, opcode, 0, fd, address, length, offset)
+        request = ctypes.create_string_buffer(fields)
         requests, event = ctypes.c_void_p(ctypes.addressof(request)), ctypes.create_string_buffer(32)
         system_call(SUBMIT, self.id.value, 1, ctypes.addressof(requests))
         system_call(GET_EVENTS, self.id.value, 1, 1, ctypes.addressof(event), 0)

@@ -22,8 +22,8 @@ from pathlib import Path
 import linux_aio
 from consistency_model import CELL, ZEROS, Op, cells_of, content_of, violations
 from consistency_worker import KINDS, ROUND_SECONDS, WHOLE
-from lib import (HERE, IS_ROOT, ROOT, SEED, Playground, Skip, call, check, claudefs, clean_environment, enter_own_network,
-                 guest_command, must, tail, wait_for)
+from lib import (HERE, IS_ROOT, ROOT, SEED, Playground, Skip, call, check, claudefs, clean_environment,
+                 enter_own_network, guest_command, must, tail, wait_for)
 from page_cache_tools import CACHES_ALL
 from s3_gateways import S3Gateway
 from snapshot_tools import snapshot
