@@ -30,7 +30,7 @@ from snapshot_tools import snapshot
 from test_libraries import environment
 from test_nfs import Gateway, export
 
-SCENARIO = {"area": "client", "limit": 1200 + 6 * int(os.environ.get("CONSISTENCY_SECONDS") or 0),
+SCENARIO = {"area": "client", "limit": 1200,
             "gate": ["model", "calm", "shrinking", "dirty_mapping", "truncated_log", "extended_twice", "seeks",
                      "shared_directory", "faults"]}
 PROCESSES_PER_MOUNT = 3
