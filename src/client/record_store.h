@@ -49,8 +49,9 @@ enum class RecordKind : u8 {
   write_through,
   allowance,
   quota_reserve,  // the body is the file's ID as a number
-  rollback_hint,  // these two: of the FUSE session
+  rollback_hint,  // these three: of the FUSE session
   written_file,
+  page_origins,
   count,
 };
 

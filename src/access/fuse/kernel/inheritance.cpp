@@ -18,28 +18,24 @@ PageOrigins::Piece mark_at(u64 reached) { return {.extent = {reached, 0, {}}}; }
 
 }  // namespace
 
-// A record has only the end of all origins and the range of the copies, so a crash loses those.
+// Of the origins that are the file itself, a record has only the end.
 void KernelCache::record(InodeId inode, RecordFloor floor) {
-  const KernelInode* const known = options_.records ? find(inode) : nullptr;
+  const KernelInode* const known = find(inode);
   if (known == nullptr || !known->written) return;
   WrittenFile& file = *known->written;
+  if (!options_.records) return (void)file.origins.take_changes();
+  file.log.update(*options_.records, inode, file.origins);
   const u64 size =
       floor == RecordFloor::always ? known->size.floor() : std::min(known->size.floor(), file.recorded_floor);
   const u64 reached = floor == RecordFloor::always ? known->size.reached()
                                                    : std::min(known->size.reached(), file.recorded_reached);
-  const meta::ByteRange copies = file.origins.cached_copies();
   const u64 end = file.origins.is_empty() ? 0 : std::bit_ceil(file.origins.end());
-  if (size == file.recorded_floor && reached == file.recorded_reached && end == file.recorded_end &&
-      copies.offset == file.recorded_copies.offset && copies.length == file.recorded_copies.length)
-    return;
+  if (size == file.recorded_floor && reached == file.recorded_reached && end == file.recorded_end) return;
   file.recorded_floor = size;
   file.recorded_reached = reached;
-  file.recorded_copies = copies;
   file.recorded_end = end;
   KernelState::WrittenFile saved{.inode = inode, .floor = size, .origins = {mark_at(reached)}};
   if (end != 0) saved.origins.push_back({.extent = {0, end, {}}, .kind = PageOrigins::Kind::file});
-  if (copies.length != 0)
-    saved.origins.push_back({.extent = {copies.offset, copies.length, {}}, .kind = PageOrigins::Kind::lost});
   file.record = options_.records->put(client::RecordKind::written_file, wire::encode(saved));
 }
 
@@ -47,9 +43,14 @@ void KernelCache::load(client::RecordStore& records, KernelState& state) {
   // The kernel forgets an inode with its whole count, so any count that is too low will do.
   for (const client::RecordStore::Found& found : records.take(client::RecordKind::known_inode))
     state.known.push_back({InodeId{found.number()}, 1});
+  std::map<InodeId, KernelState::WrittenFile> written;
   for (const client::RecordStore::Found& found : records.take(client::RecordKind::written_file))
     if (auto saved = wire::decode<KernelState::WrittenFile>(found.body))
-      state.written.push_back(std::move(*saved));
+      written[saved->inode] = std::move(*saved);
+  for (const client::RecordStore::Found& found : records.take(client::RecordKind::page_origins))
+    if (auto entry = wire::decode<OriginLog::Entry>(found.body); entry && written.contains(entry->inode))
+      std::ranges::move(entry->pieces, std::back_inserter(written[entry->inode].origins));
+  for (auto& [inode, file] : written) state.written.push_back(std::move(file));
 }
 
 // This process answers recalls for a while yet, so the next one cannot rely on the files' content.

@@ -6,7 +6,7 @@
 #include <optional>
 #include <vector>
 
-#include "access/fuse/kernel/page_origins.h"
+#include "access/fuse/kernel/origin_log.h"
 #include "base/check.h"
 #include "client/record_store.h"
 #include "client/types.h"
@@ -216,8 +216,8 @@ struct WrittenFile {
   // another.
   std::vector<std::pair<u64, meta::ByteRange>> fills;
   u64 recorded_floor = 0, recorded_reached = 0, recorded_end = 0;
-  meta::ByteRange recorded_copies;
   client::Record record;
+  OriginLog log;
 };
 
 // If another mount removes a directory that a program here uses, it keeps these attributes.

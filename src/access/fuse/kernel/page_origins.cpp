@@ -11,8 +11,9 @@ namespace {
 using Piece = PageOrigins::Piece;
 using Kind = PageOrigins::Kind;
 
+constexpr u64 kPieceBytes = 192;
+
 u64 memory_of(const Piece& piece) {
-  constexpr u64 kPieceBytes = 192;
   const auto* const bytes = std::get_if<meta::InlineData>(&piece.extent.content);
   return kPieceBytes + (bytes != nullptr ? bytes->bytes.size() : 0);
 }
@@ -85,9 +86,22 @@ void PageOrigins::assign(Piece piece) {
   insert(std::move(piece));
 }
 
+void PageOrigins::change(Piece piece) {
+  const meta::ByteRange range{piece.extent.offset, piece.extent.length};
+  if (range.length == 0) return;
+  bool is_noted = piece.kind != Kind::file;
+  for (auto at = first_from(range.offset); !is_noted && at != pieces_.end() && at->first < piece.end(); ++at)
+    is_noted = at->second.kind != Kind::file;
+  if (is_noted && !changes_.empty() && changes_.back().offset + changes_.back().length == range.offset)
+    changes_.back().length += range.length;
+  else if (is_noted)
+    changes_.push_back(range);
+  assign(std::move(piece));
+}
+
 void PageOrigins::add(Piece piece) {
   piece.epoch = epoch_;
-  assign(std::move(piece));
+  change(std::move(piece));
 }
 
 void PageOrigins::set(meta::ByteRange range, Kind kind) {
@@ -113,7 +127,7 @@ void PageOrigins::freeze(const meta::Extent& content, Kind kind) {
     if (piece.kind != Kind::file) continue;
     if (kind == Kind::copy) piece.extent = client::clip_extent(content, piece.extent.offset, piece.end());
     piece.kind = kind;
-    assign(std::move(piece));
+    change(std::move(piece));
   }
   if (uncached_bytes_ > kMaxUncachedBytes) evict();
 }
@@ -132,12 +146,16 @@ void PageOrigins::evict() {
   std::erase_if(copies, [](const Piece& piece) { return piece.is_cached || piece.kind != Kind::copy; });
   std::ranges::sort(copies, {}, &Piece::epoch);
   for (auto at = copies.begin(); at != copies.end() && uncached_bytes_ > kMaxUncachedBytes / 2; ++at)
-    assign({.extent = {at->extent.offset, at->extent.length, {}}, .kind = Kind::lost, .is_cached = false});
+    change({.extent = {at->extent.offset, at->extent.length, {}}, .kind = Kind::lost, .is_cached = false});
 }
 
 void PageOrigins::drop_uncached() {
   for (auto at = pieces_.begin(); at != pieces_.end();)
     at = !at->second.is_cached && at->second.kind == Kind::file ? erase(at) : std::next(at);
+}
+
+u64 PageOrigins::memory_bytes() const {
+  return cached_bytes_ + uncached_bytes_ + kPieceBytes * pieces_.size();
 }
 
 bool PageOrigins::is_file(meta::ByteRange range) const {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <map>
+#include <utility>
 #include <vector>
 
 #include "meta/range_lease.h"
@@ -50,6 +51,9 @@ class PageOrigins {
   u64 cached_copy_bytes() const { return cached_bytes_; }  // of memory
   // Includes all cached pieces that are not of Kind::file.
   meta::ByteRange cached_copies() const { return cached_bytes_ == 0 ? meta::ByteRange() : hull_; }
+  u64 memory_bytes() const;
+  // The ranges, since the last call, in which anything but Kind::file was set or replaced.
+  std::vector<meta::ByteRange> take_changes() { return std::exchange(changes_, {}); }
 
  private:
   using Pieces = std::map<u64, Piece>;
@@ -58,6 +62,7 @@ class PageOrigins {
   Pieces::iterator erase(Pieces::iterator at);
   void insert(Piece piece);  // into a gap
   void assign(Piece piece);
+  void change(Piece piece);
   u64* counter_of(const Piece& piece);  // null if it holds no memory worth counting
   void evict();
 
@@ -65,6 +70,7 @@ class PageOrigins {
   u64 epoch_ = 0;
   u64 cached_bytes_ = 0, uncached_bytes_ = 0;
   meta::ByteRange hull_;
+  std::vector<meta::ByteRange> changes_;
 };
 
 }  // namespace claudefs::access::fuse

@@ -3,7 +3,9 @@
 
 #include <gtest/gtest.h>
 
+#include "access/fuse/kernel/origin_log.h"
 #include "sim/random_stream.h"
+#include "wire/codec.h"
 
 namespace claudefs::access::fuse {
 namespace {
@@ -132,6 +134,36 @@ TEST_F(PageOriginsTest, AgreesWithAnArray) {
     }
     change();
     ASSERT_NO_FATAL_FAILURE(compare(step % 2 == 0 ? meta::ByteRange{0, kBytes} : draw_range())) << step;
+  }
+}
+
+TEST_F(PageOriginsTest, ItsLogRestoresItAndStaysShort) {
+  const auto memory = std::make_shared<std::vector<std::byte>>(client::RecordStore::kMinMemory * 4);
+  client::RecordStore records({*memory, memory});
+  OriginLog log;
+  for (int step = 1; step <= 20'000; ++step) {
+    change();
+    if (random_.coin() && step % 500 != 0) continue;
+    log.update(records, InodeId{7}, origins_);
+    records.commit();
+    if (step % 500 != 0) continue;
+    const auto left = std::make_shared<std::vector<std::byte>>(*memory);
+    const client::RecordStore successor({*left, left});
+    const auto& entries = successor.found(client::RecordKind::page_origins);
+    ASSERT_LT(entries.size(), 2000u);
+    PageOrigins restored;
+    restored.set({0, kBytes}, Kind::file);
+    for (const client::RecordStore::Found& found : entries) {
+      const auto entry = wire::decode<OriginLog::Entry>(found.body).value();
+      for (const PageOrigins::Piece& piece : entry.pieces) restored.add(piece);
+    }
+    for (u64 at = 0; at < kBytes; ++at) {
+      const PageOrigins::Piece piece = restored.in({at, 1}).at(0);
+      const Origin expected = bytes_[at].origin.value_or(Origin{});
+      ASSERT_EQ(piece.kind, expected.kind) << step;
+      ASSERT_EQ(piece.may_be_zeroed, expected.may_be_zeroed) << step;
+      if (piece.kind == Kind::copy) ASSERT_EQ(content_at(piece.extent, at), expected.content) << step;
+    }
   }
 }
 
