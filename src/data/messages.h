@@ -6,7 +6,7 @@
 #include "net/partition.h"
 #include "net/rpc.h"
 #include "objects/object_store.h"
-#include "store/shard_store.h"
+#include "store/strip_sums.h"
 
 namespace claudefs::data {
 
@@ -121,6 +121,25 @@ struct ShardHolds {
   std::vector<store::ShardKey> keys;
   bool probe = false;  // ask the disk, not only the index
   static auto fields(auto& self) { return field_list(self.keys, self.probe); }
+};
+// Sums over the node's strips. That of a range with a damaged strip is wrong on purpose.
+// Errors: those of store::sum_strips().
+struct SumStrips {
+  static constexpr u16 kMethod = 0x0316;
+  struct Reply {
+    store::RangeSums sums;
+    static auto fields(auto& self) { return field_list(self.sums); }
+  };
+  store::SegmentIds within;  // for narrow sums, one wide range
+  bool is_narrow = false;
+  static auto fields(auto& self) { return field_list(self.within, self.is_narrow); }
+};
+// The node may have strips in these ranges that the table does not name. It sweeps them soon.
+struct SweepStrips {
+  static constexpr u16 kMethod = 0x0317;
+  using Reply = net::Empty;
+  std::vector<store::SegmentIds> ranges;
+  static auto fields(auto& self) { return field_list(self.ranges); }
 };
 // A range of a segment from the object store. Errors: stale (it is not there), corrupt, those of the store.
 struct StoredRead {  // reply payload: the bytes

@@ -150,6 +150,17 @@ struct ReplaceShards {
     return field_list(self.segment, self.before, self.generation, self.nodes);
   }
 };
+// Strip sums, BatchReplaceShards and IndexShards.
+inline constexpr u32 kNodeScaleLevel = 5;
+struct BatchReplaceShards {  // command
+  static constexpr u16 kKind = 0x04e0;
+  struct Reply {
+    std::vector<u8> is_done;  // for each; 0: it was refused
+    static auto fields(auto& self) { return field_list(self.is_done); }
+  };
+  std::vector<ReplaceShards> all;
+  static auto fields(auto& self) { return field_list(self.all); }
+};
 struct FindSegments {  // query
   static constexpr u16 kKind = 0x0211;
   using Reply = SegmentsReply;

@@ -17,6 +17,7 @@ class ShardDisks : public store::ShardStore {
     std::string name;  // for people: its directory or device
     std::unique_ptr<store::ShardStore> shards;
   };
+  // The disks' indexes must be in one Kv.
   static std::unique_ptr<ShardDisks> create(runtime::Env& env, std::vector<Disk> disks);
   // Why a disk was taken out; empty while it is sound. Disks have the numbers that they had in create().
   virtual const std::string& fault(std::size_t disk) const = 0;

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include "base/log.h"
+#include "runtime/periodic.h"
 
 namespace claudefs::node {
 
@@ -67,7 +68,10 @@ Task<Result<void>> DataDisks::open(u64 log_bytes, store::StripIndexOptions index
   }
   if (opened.empty()) co_return fail(Errc::io_error, disks_.front().found.fault);
   // A disk that is missing may return.
-  if (in_use.size() == disks_.size()) co_await store::drop_other_strip_indexes(*index.kv, in_use);
+  if (in_use.size() == disks_.size()) {
+    co_await store::drop_other_strip_indexes(*index.kv, in_use);
+    background_.emplace(env_.executor()).spawn(forget_other_disks(index.kv, in_use));
+  }
   if (disks_.size() == 1) {
     shards_ = std::move(opened.front().shards);
     co_return Result<void>();
@@ -76,6 +80,11 @@ Task<Result<void>> DataDisks::open(u64 log_bytes, store::StripIndexOptions index
   joined_ = joined.get();
   shards_ = std::move(joined);
   co_return Result<void>();
+}
+
+Task<void> DataDisks::forget_other_disks(store::Kv* index, std::vector<store::DeviceId> in_use) {
+  runtime::report_outcome("strip_index",
+                          co_await store::forget_other_disks(env_, *index, std::move(in_use)).result());
 }
 
 Task<Result<void>> DataDisks::watch(Logs logs) {
@@ -98,6 +107,7 @@ Task<Result<void>> DataDisks::watch(Logs logs) {
 }
 
 Task<void> DataDisks::stop() {
+  background_.reset();
   for (Disk& disk : disks_)
     if (disk.watch) co_await disk.watch->stop();
   if (shards_) co_await shards_->stop();

@@ -9,6 +9,7 @@
 
 #include "data/shard_disks.h"
 #include "node/disk_watch.h"
+#include "runtime/scope.h"
 #include "store/devices.h"
 
 namespace claudefs::node {
@@ -66,6 +67,7 @@ class DataDisks {
   };
   runtime::Task<Result<std::unique_ptr<store::ShardStore>>> open_shards(const Disk& disk,
                                                                         store::StripIndexOptions index) const;
+  runtime::Task<void> forget_other_disks(store::Kv* index, std::vector<store::DeviceId> in_use);
   // Returns the error if the node needs the disk, and else goes on without it.
   Result<void> give_up(Disk& disk, Error why);
   bool is_home(const Disk& disk) const { return has_home_ && &disk == disks_.data(); }
@@ -81,6 +83,7 @@ class DataDisks {
   Logs logs_;
   std::unique_ptr<store::ShardStore> shards_;
   data::ShardDisks* joined_ = nullptr;  // the same, if the node has several disks
+  std::optional<runtime::Scope> background_;
 };
 
 }  // namespace claudefs::node

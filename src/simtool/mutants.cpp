@@ -191,6 +191,8 @@ constexpr UnitTest kUnitTests[] = {
     {"store_replay_trusts_names", "test_store", "LogCrash.ASpare*", true},
     {"store_formats_unmounted_disk", "test_store", "*ADiskThatIsNotMountedIsLeftAloneUntilItIsReplaced*",
      true},
+    {"store_sums_miss_removal", "test_store", "StripSums.*", true},
+    {"data_differences_not_swept", "test_simulator", "Inventory.*", true},
     {"data_failed_disk_counts", "test_data", "ShardDisks.OneThatFailsIsTakenOutAlone", true},
     {"codec_nonce_without_content", "test_codec", "ChunkFrame.FormsOfOneLengthHaveTheirOwnNonces", true},
     {"codec_piece_unchecked", "test_codec", "ChunkPieces.EveryDamagedByteIsFound", true},

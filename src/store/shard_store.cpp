@@ -27,6 +27,7 @@ using runtime::Task;
 // on which a process gets no more than 4096.
 constexpr u64 kOpenMost = 2048;
 constexpr runtime::Duration kProgressEvery = std::chrono::seconds(10);
+constexpr runtime::Duration kSummarizePause = std::chrono::milliseconds(100);  // all disks do it at once
 
 // An open shard: all that a read needs besides the content.
 struct OpenShard {
@@ -199,7 +200,7 @@ class PlacedShards final : public ShardStore {
   u64 capacity_bytes() const override { return std::min(bytes_max_, bytes_there_); }
   void limit_to_free(u64 bytes) override { bytes_there_ = used_bytes() + bytes; }
   DirectoryStats directory_stats() const override { return place_->stats(); }
-  std::vector<std::shared_ptr<SharedStrips>> shared() const override { return {index_.shared()}; }
+  SharedDisks shared() const override { return {index_.shared()}; }
   void stop_sharing() override { index_.shared()->close(); }
 
   Task<void> stop() override {
@@ -237,6 +238,10 @@ class PlacedShards final : public ShardStore {
     }
     ++closed_;
     in_use_->changed.notify_all();
+    while (!index_.totals().is_summarized && !stopping_ && !has_failed()) {
+      co_await index_.summarize_next(env_);
+      co_await env_.executor().sleep(kSummarizePause);
+    }
   }
   bool has_failed() const { return !index_.status() || (checked_ && !*checked_); }
 

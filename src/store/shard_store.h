@@ -65,6 +65,19 @@ struct DirectoryStats {
   u64 losses = 0;       // how often strips have left the store because their file was deleted or truncated
 };
 Result<void> drop_other_strip_indexes(Kv& kv, const std::vector<DeviceId>& devices);
+// Afterwards, in the background: removes the rest of those disks' rows. It resumes after a restart.
+runtime::Task<Result<void>> forget_other_disks(runtime::Env& env, Kv& kv, std::vector<DeviceId> devices);
+
+// The disks of one node, whose indexes share a Kv.
+using SharedDisks = std::vector<std::shared_ptr<SharedStrips>>;
+Kv* index_of(const SharedDisks& disks);  // null without any
+// The positions of the disks that may have this strip. `kv`: any view of their index.
+Result<std::vector<std::size_t>> disks_to_ask(const Kv& kv, const SharedDisks& disks, const ShardKey& key);
+
+// Strips are spread at random, so a page of a node's list takes about its share from each disk.
+inline std::size_t list_share(std::size_t count, std::size_t disks) {
+  return disks <= 2 ? count : std::min(count, count / disks * 2 + 8);
+}
 
 class ShardStore {
  public:
@@ -120,7 +133,7 @@ class ShardStore {
                             : write(strip.key, std::move(strip.data));
   }
   // One for each disk, for store/strip_reader.h. Any reactor may call it.
-  virtual std::vector<std::shared_ptr<SharedStrips>> shared() const { return {}; }
+  virtual SharedDisks shared() const { return {}; }
   // From now on, only read() and its like read this store.
   virtual void stop_sharing() {}
 };

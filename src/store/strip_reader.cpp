@@ -17,11 +17,12 @@ using runtime::Task;
 
 class IndexedStripReader final : public StripReader {
  public:
-  IndexedStripReader(runtime::Env& env, const ShardStore& store) : env_(env), owner_(env) {
-    for (const std::shared_ptr<SharedStrips>& disk : store.shared())
-      disks_.push_back({disk, disk->files_reader(), disk->kv.add_partition(env)});
-    std::erase_if(disks_, [](const Disk& disk) { return !disk.index; });
-    for (const Disk& disk : disks_) disk.index->set_cached_only(true);
+  IndexedStripReader(runtime::Env& env, const ShardStore& store)
+      : env_(env), owner_(env), shared_(store.shared()) {
+    if (!shared_.empty()) index_ = index_of(shared_)->add_partition(env);
+    if (!index_) return;
+    index_->set_cached_only(true);
+    for (const std::shared_ptr<SharedStrips>& disk : shared_) disks_.push_back({disk, disk->files_reader()});
   }
 
   Task<Result<Buffer>> read(ShardKey key, u32 offset, u32 length, bool verifies) override {
@@ -51,7 +52,6 @@ class IndexedStripReader final : public StripReader {
   struct Disk {
     std::shared_ptr<SharedStrips> strips;
     runtime::Published<SharedStrips::Files> files;
-    std::unique_ptr<Kv> index;  // this reactor's view
   };
   struct Located {
     const Disk* disk = nullptr;
@@ -75,25 +75,35 @@ class IndexedStripReader final : public StripReader {
   }
 
   Task<Result<std::shared_ptr<const Located>>> locate(ShardKey key) {
-    for (const Disk& disk : disks_) {
+    if (!index_) co_return fail(Errc::unsupported, "not shared");
+    IndexRead<std::vector<std::size_t>> find_disks = [disks = shared_, key](const Kv& kv) {
+      return disks_to_ask(kv, disks, key);
+    };
+    const std::vector<std::size_t> asked = co_await read_index(std::move(find_disks));
+    for (const std::size_t position : asked) {
+      const Disk& disk = disks_[position];
       if (!disk.strips->is_readable()) continue;
       const u32 version = disk.strips->version(key);
-      const std::optional<Strip> strip = co_await find_row(&disk, key);
+      IndexRead<std::optional<Strip>> find_row = [device = disk.strips->device, key](const Kv& kv) {
+        return find_strip(kv, device, key);
+      };
+      const std::optional<Strip> strip = co_await read_index(std::move(find_row));
       if (strip) co_return remember({&disk, version, strip->pieces(), {strip->info, {}}});
     }
     co_return fail(Errc::not_found, name_of(key) + " is not here");
   }
 
   // Only a worker waits for the metadata store's disk.
-  Task<Result<std::optional<Strip>>> find_row(const Disk* disk, ShardKey key) {
-    const DeviceId& device = disk->strips->device;
-    Result<std::optional<Strip>> row = find_strip(*disk->index, device, key);
+  template <class T>
+  using IndexRead = std::function<Result<T>(const Kv&)>;
+  template <class T>
+  Task<Result<T>> read_index(IndexRead<T> read) {
+    Result<T> row = read(*index_);
     if (row || row.error().code != kColdRead) co_return row;
-    const std::shared_ptr<const Kv> snapshot = disk->index->snapshot();
+    const std::shared_ptr<const Kv> snapshot = index_->snapshot();
     if (!snapshot) co_return row;
-    const auto found = std::make_shared<Result<std::optional<Strip>>>();
-    co_await runtime::disk_readers(env_).run(
-        [found, snapshot, device, key] { *found = find_strip(*snapshot, device, key); });
+    const auto found = std::make_shared<Result<T>>();
+    co_await runtime::disk_readers(env_).run([found, snapshot, read] { *found = read(*snapshot); });
     co_return std::move(*found);
   }
 
@@ -123,6 +133,8 @@ class IndexedStripReader final : public StripReader {
 
   runtime::Env& env_;
   const runtime::Owner owner_;
+  const SharedDisks shared_;
+  std::unique_ptr<Kv> index_;  // this reactor's view; null if there can be none
   std::vector<Disk> disks_;
   Lru<ShardKey, std::shared_ptr<const Located>> cache_{kCacheBytes};
 };

@@ -33,6 +33,7 @@
 #include "data/detail/tier/warmer.h"
 #include "data/ops/ops.h"
 #include "meta/level.h"
+#include "runtime/reactors.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -44,7 +45,7 @@ using runtime::Task;
 constexpr runtime::Duration kWatchEvery = 1s;
 constexpr runtime::Duration kSweepJournalEvery = 30s;
 constexpr runtime::Duration kSweepShardsEvery = 10min;
-constexpr runtime::Duration kSweepShardsFirst =
+constexpr runtime::Duration kSweepRangesEvery =
     30s;  // what left flash while the node was away still fills it
 constexpr runtime::Duration kReportEvery = 1s;
 
@@ -85,7 +86,8 @@ struct Core {
                    limits.semaphores,
                    [service = &parts.service](ShardId shard, meta::ShardMachine::Reads reads) {
                      return warm_if_here(service->machine(shard), std::move(reads));
-                   }},
+                   },
+                   BackgroundBudget(parts.shards.shared().size(), runtime::reactors_of(parts.env).count())},
         indexer(background),
         sealer(background),
         rebuilder(background),
@@ -353,6 +355,7 @@ class NodeServiceImpl final : public NodeService {
         stored_reader_(core_->background, core_->cold, scope_),
         stopped_(parts.env.executor()),
         scope_(parts.env.executor()) {
+    core_->throttle.set_idle_rate(core_->background.budget.idle_rate);
     NodeServiceImpl::set_repair_rate(parts.repair_rate);
     add_leader_work(parts, core_);
     parts.methods.on<StoredRead>(
@@ -365,6 +368,8 @@ class NodeServiceImpl final : public NodeService {
                                    net::Subject::Kind::client);
     parts.methods.on<StoredLeave>([this](StoredLeave message, net::Request) { return give_leave(message); },
                                   net::Subject::Kind::client);
+    parts.methods.on<SweepStrips>(
+        [this](SweepStrips message, net::Request) { return answer(std::move(message)); });
     parts.methods.on<Scrub>([this](Scrub message, net::Request) { return answer(message); });
     parts.service.add_alert_source([this](std::vector<cluster::Alert>& out) { alert_if_full(out); });
     scope_.spawn(watch());
@@ -432,12 +437,20 @@ class NodeServiceImpl final : public NodeService {
     while (co_await pause(kSweepJournalEvery)) co_await sweeper_.sweep_journal();
   }
   Task<void> sweep_shards() {
-    // After a shorter pause, the suspects of the last sweep would be too young to go.
-    for (auto wait = kSweepShardsFirst; co_await pause_until(env_.now() + wait); wait = kSweepShardsEvery)
+    runtime::Instant due = env_.now() + kSweepRangesEvery + kSweepShardsEvery;
+    while (co_await pause_until(env_.now() + kSweepRangesEvery)) {
+      co_await sweeper_.sweep_ranges();
+      if (env_.now() < due) continue;
       co_await sweeper_.sweep_shards();
+      due = env_.now() + kSweepShardsEvery;  // sooner, its suspects would be too young to go
+    }
   }
   Task<void> report() {
     while (co_await pause(kReportEvery)) co_await scrubber_.report();
+  }
+  Task<Result<net::TypedReply<net::Empty>>> answer(SweepStrips message) {
+    sweeper_.add_ranges(message.ranges);
+    co_return net::TypedReply<net::Empty>();
   }
   Task<Result<net::TypedReply<ScrubReply>>> answer(Scrub message) {
     co_return net::TypedReply<ScrubReply>{scrub(message), {}};

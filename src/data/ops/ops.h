@@ -15,6 +15,8 @@ Result<ChunkPlaces> apply_pin_chunks_briefly(meta::ApplyContext& context, const 
 Result<ReclaimChunksReply> apply_reclaim_chunks(meta::ApplyContext& context, const ReclaimChunks& op);
 Result<SegmentsReply> apply_grant_segments(meta::ApplyContext& context, const GrantSegments& op);
 Result<meta::Nothing> apply_seal_segments(meta::ApplyContext& context, const SealSegments& op);
+Result<BatchReplaceShards::Reply> apply_batch_replace_shards(meta::ApplyContext& context,
+                                                             const BatchReplaceShards& op);
 Result<meta::Nothing> apply_replace_shards(meta::ApplyContext& context, const ReplaceShards& op);
 Result<SegmentsReply> read_find_segments(const meta::ReadContext& context, const FindSegments& op);
 Result<ChunksInReply> read_chunks_in(const meta::ReadContext& context, const ChunksIn& op);

@@ -21,6 +21,7 @@ void register_data(meta::OperationTable& table) {
   table.command<GrantSegments>(apply_grant_segments);
   table.command<SealSegments>(apply_seal_segments);
   table.command<ReplaceShards>(apply_replace_shards);
+  table.command<BatchReplaceShards>(apply_batch_replace_shards);
   table.query<FindSegments>(read_find_segments);
   register_audit(table);
   register_key_epochs(table);

@@ -1,5 +1,6 @@
 #include "base/mutant.h"
 #include "data/ops/ops.h"
+#include "meta/level.h"
 
 namespace claudefs::data {
 
@@ -29,6 +30,15 @@ Result<meta::Nothing> apply_replace_shards(meta::ApplyContext& context, const Re
   record->changed = context.hlc();
   put_segment(context, *record);
   return meta::Nothing{};
+}
+
+Result<BatchReplaceShards::Reply> apply_batch_replace_shards(meta::ApplyContext& context,
+                                                             const BatchReplaceShards& op) {
+  if (meta::level_of(context) < kNodeScaleLevel) return fail(Errc::unsupported, meta::kNeedsLevel);
+  BatchReplaceShards::Reply reply;
+  for (const ReplaceShards& each : op.all)
+    reply.is_done.push_back(apply_replace_shards(context, each) ? 1 : 0);
+  return reply;
 }
 
 }  // namespace claudefs::data

@@ -1,8 +1,17 @@
 #include "base/log.h"
 #include "data/detail/tier/required.h"
 #include "data/ops/ops.h"
+#include "meta/level.h"
 
 namespace claudefs::data {
+
+static void note_index_shard(meta::ApplyContext& context, SegmentId segment, ShardId shard) {
+  if (meta::level_of(context) < kNodeScaleLevel) return;
+  IndexShards known = context.load<IndexShards>(index_shards_key(segment)).value_or(IndexShards());
+  if (known.shards.size() == IndexShards::kMax || std::ranges::count(known.shards, shard) != 0) return;
+  known.shards.push_back(shard);
+  context.store(index_shards_key(segment), known);
+}
 
 Result<meta::Nothing> apply_segment_delta(meta::ApplyContext& context, const SegmentDelta& op) {
   std::optional<SegmentRecord> record = context.load<SegmentRecord>(segment_key(op.segment));
@@ -15,6 +24,7 @@ Result<meta::Nothing> apply_segment_delta(meta::ApplyContext& context, const Seg
   if (op.live_bytes > 0) {
     record->ever_live = true;
     record->indexed_bytes += op.live_bytes;
+    if (op.from) note_index_shard(context, op.segment, *op.from);
   }
   if (record->live_bytes < 0) {
     log::error("data", "a segment lost more bytes than were live in it",

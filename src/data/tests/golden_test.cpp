@@ -117,6 +117,9 @@ TEST(Golden, OperationsAndMessagesOfTheDataPlane) {
   OPERATION(StoredExpect);
   OPERATION(StoredLeave);
   OPERATION(Scrub);
+  OPERATION(SumStrips);
+  OPERATION(SweepStrips);
+  OPERATION(BatchReplaceShards);
 #undef OPERATION
 }
 

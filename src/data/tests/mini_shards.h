@@ -75,6 +75,7 @@ class MiniShards {
     command<GrantSegments>(apply_grant_segments);
     command<SealSegments>(apply_seal_segments);
     command<ReplaceShards>(apply_replace_shards);
+    command<BatchReplaceShards>(apply_batch_replace_shards);
     query<FindSegments>(read_find_segments);
     command<SegmentDelta>(apply_segment_delta);
     command<RemoveSegments>(apply_remove_segments);

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "base/log.h"
+#include "base/probe.h"
 #include "runtime/replace_file.h"
 #include "sim/run.h"
 #include "simulator/invariants.h"
@@ -14,7 +15,8 @@ namespace {
 
 using namespace std::chrono_literals;
 
-struct DataDisks : ::testing::TestWithParam<bool> {
+struct ServersWithDisks : ::testing::Test {
+  explicit ServersWithDisks(bool fast_devices) : stage(3, 11, {}, fast_devices, 0, false, false, 3) {}
   void SetUp() override {
     log::set_sink([](log::Level, std::string_view) {});
   }
@@ -44,7 +46,11 @@ struct DataDisks : ::testing::TestWithParam<bool> {
       if (!device.fault.empty()) out.push_back(device.name);
     return out;
   }
-  Stage stage{3, 11, {}, GetParam(), 0, false, false, 3};
+  Stage stage;
+};
+
+struct DataDisks : ServersWithDisks, ::testing::WithParamInterface<bool> {
+  DataDisks() : ServersWithDisks(GetParam()) {}
 };
 INSTANTIATE_TEST_SUITE_P(Homes, DataDisks, ::testing::Bool());
 
@@ -95,6 +101,56 @@ TEST_P(DataDisks, a_lost_directory_is_reported_without_any_write) {
 
   change(machine.disk().remove(GetParam() ? "fast/superblock" : "data/superblock"));
   EXPECT_TRUE(server.node->stats().disk_fault.contains("was removed"));
+}
+
+struct Inventory : ServersWithDisks {
+  Inventory() : ServersWithDisks(false) {}
+  void SetUp() override {
+    ServersWithDisks::SetUp();
+    stage.start_servers();
+    ASSERT_TRUE(stage.start(*stage.cluster.clients()[0]));
+    write_files("file");
+    await_whole();
+    stage.cluster.world().run_for(2min);
+  }
+  Server& server() { return *stage.cluster.servers()[0]; }
+  void change(runtime::Task<Result<void>> operation) {
+    ASSERT_TRUE(sim::run(stage.cluster.world(), *server().machine, std::move(operation)).value());
+  }
+  // Ends before the periodic sweep is due.
+  void restart() {
+    stage.cluster.restart_server(server());
+    ASSERT_TRUE(stage.reach("the server serves again", 1min, [&] { return server().serves(); }));
+    stage.cluster.world().run_for(2min);
+  }
+#ifdef CLAUDEFS_MUTANTS
+  static u64 hits_of(std::string_view probe) {
+    const std::vector<Probe*> all = Probe::all();
+    return (*std::ranges::find(all, probe, &Probe::name))->hits();
+  }
+#endif
+};
+
+#ifdef CLAUDEFS_MUTANTS
+TEST_F(Inventory, a_restart_that_missed_nothing_lists_no_strip) {
+  const u64 before = hits_of("data_sums_differ") + hits_of("data_table_listed");
+  restart();
+  EXPECT_EQ(hits_of("data_sums_differ") + hits_of("data_table_listed"), before);
+}
+#endif
+
+// The node's count of strips is right, so only the hashes differ.
+TEST_F(Inventory, a_restart_finds_a_lost_and_a_surplus_strip) {
+  const std::size_t held = server().node->shards().list().size();
+  const store::ShardKey lost = server().node->shards().list().at(held / 2).key;
+  store::ShardKey surplus = lost;
+  surplus.index ^= 1;
+  change(server().node->shards().remove(lost));
+  change(server().node->shards().write(surplus, std::vector(1, Buffer::copy_of(std::string(5000, 'x')))));
+  restart();
+  EXPECT_FALSE(server().node->shards().contains(surplus));
+  EXPECT_EQ(server().node->shards().list().size(), held);
+  await_whole();
 }
 
 }  // namespace

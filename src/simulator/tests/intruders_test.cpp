@@ -99,6 +99,8 @@ TEST_F(Intruders, no_call_is_answered) {
                                     data::SealFromJournal::kMethod,
                                     data::ShardRemove::kMethod,
                                     data::ShardHolds::kMethod,
+                                    data::SumStrips::kMethod,
+                                    data::SweepStrips::kMethod,
                                     data::Scrub::kMethod,
                                     meta::AskSessions::kMethod};
   std::size_t tried = 0;

@@ -72,7 +72,8 @@ Task<Result<void>> DeviceKeeper::check_tables() {
     if (end_of_units(group.start) > group.start) {
       entries = co_await read_table(group, wrong);
       // Empty pages have no checksum, so a misdirected read would free the units of live strips.
-      if (!std::ranges::includes(entries, index_.pieces(group.start, group.start + group.count), {},
+      if (!index_.sums_match(group.start, group.start + std::min(kUnitsPerGroup, ~group.start), entries) &&
+          !std::ranges::includes(entries, index_.pieces(group.start, group.start + group.count), {},
                                  &Piece::start, &Piece::start))
         entries = co_await read_table(group, wrong);
     }

@@ -53,6 +53,7 @@ void mark(const std::vector<Piece>& pieces, Pages& pages) {
 
 std::vector<Run> DeviceMap::check_group(Run group, const std::vector<Piece>& entries, bool is_last) {
   const u32 end = is_last ? ~u32{0} : group.start + group.count;  // the device may have shrunk
+  if (index_.sums_match(group.start, end, entries)) return gaps_in(group, entries);
   std::vector<Piece> indexed = index_.pieces(group.start, end);
   if (indexed == entries) return gaps_in(group, entries);
   for (const Piece& piece : indexed) {

@@ -31,6 +31,7 @@ class SharedStrips {
   const DeviceId device;
   runtime::Published<Files> files_reader() const { return files_.reader(); }
   bool is_readable() const { return state_ == State::readable; }
+  bool is_summarized() const { return is_summarized_; }  // see StripIndex::Totals
   u32 version(const ShardKey& key) const { return versions_[slot_of(key)]; }
 
   // For the owner.
@@ -43,6 +44,7 @@ class SharedStrips {
   void open() {  // once the index is checked
     if (state_ == State::checking) state_ = State::readable;
   }
+  void mark_summarized() { is_summarized_ = true; }
   void close() { state_ = State::closed; }  // for good
 
  private:
@@ -53,6 +55,7 @@ class SharedStrips {
   }
 
   std::atomic<State> state_ = State::checking;
+  std::atomic<bool> is_summarized_ = false;
   std::array<std::atomic<u32>, 1U << kSlotBits> versions_{};
   runtime::Published<Files> files_;
 };

@@ -3,8 +3,9 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "base/mutant.h"
 #include "runtime/disk_readers.h"
-#include "store/detail/fixed.h"
+#include "store/detail/strip_rows.h"
 #include "store/strip_warming.h"
 #include "wire/codec.h"
 
@@ -12,48 +13,30 @@ namespace claudefs::store {
 namespace detail {
 namespace {
 
-constexpr std::string_view kStripIndexes = "\xff\xffs";
-constexpr char kByKey = 'k', kByDirectory = 'd', kByUnit = 'u', kTotals = 't';
-constexpr std::size_t kStripKeyBytes = 13;
-
-std::string index_prefix(const DeviceId& device) {
-  return std::string(kStripIndexes).append(as_text(device));
-}
-
-template <class T>
-std::string ordered(T number) {
-  std::array<std::byte, sizeof(T)> bytes{};
-  put_fixed(bytes, 0, std::byteswap(number));
-  return std::string(as_text(bytes));
-}
-std::string ordered(const ShardKey& key) {
-  return ordered(key.segment.value) + ordered(key.index) + ordered(key.generation);
-}
-ShardKey key_at_end(std::string_view row) {
-  const ByteSpan bytes = as_bytes(row).last(kStripKeyBytes);
-  return {SegmentId{std::byteswap(get_fixed<u64>(bytes, 0))}, get_fixed<u8>(bytes, 8),
-          std::byteswap(get_fixed<u32>(bytes, 9))};
-}
+constexpr std::size_t kRowsPerStep = 1024;
 
 u64 bytes_on_disk(const Strip& strip) {
   const u32 length = strip.info.length;
   return strip.runs.empty() ? shard_file_bytes(length) : u64{units_of_shard(length)} * kUnitBytes;
 }
 
+StripSum sum_of(const Piece& piece) {
+  const ShardKey& key = piece.shard.key;
+  return sum_of_one({key.segment.value, u64{key.index} << 32 | key.generation, piece.sequence,
+                     u64{piece.shard.length} << 32 | piece.start, u64{piece.count} << 32 | piece.before});
+}
+
 // Errors other than a cold row are left to the reads that follow.
-using IndexReads = std::function<Result<void>(const Kv&, const DeviceId&)>;
-runtime::Task<void> warm_indexes(runtime::Env* env, std::vector<std::shared_ptr<SharedStrips>> disks,
-                                 IndexReads reads) {
-  for (const std::shared_ptr<SharedStrips>& disk : disks) {
-    disk->kv.set_cached_only(true);
-    const Result<void> cached = reads(disk->kv, disk->device);
-    disk->kv.set_cached_only(false);
-    if (cached || cached.error().code != kColdRead) continue;
-    const std::shared_ptr<const Kv> rows = disk->kv.snapshot();
-    if (rows == nullptr) continue;
-    std::function<void()> work = [reads, rows, device = disk->device] { (void)reads(*rows, device); };
-    co_await runtime::disk_readers(*env).run(std::move(work));
-  }
+using IndexReads = std::function<Result<void>(const Kv&)>;
+runtime::Task<void> warm_index(runtime::Env* env, Kv* kv, IndexReads reads) {
+  kv->set_cached_only(true);
+  const Result<void> cached = reads(*kv);
+  kv->set_cached_only(false);
+  if (cached || cached.error().code != kColdRead) co_return;
+  const std::shared_ptr<const Kv> rows = kv->snapshot();
+  if (rows == nullptr) co_return;
+  std::function<void()> work = [reads, rows] { (void)reads(*rows); };
+  co_await runtime::disk_readers(*env).run(std::move(work));
 }
 
 }  // namespace
@@ -87,7 +70,8 @@ std::optional<Row> StripIndex::load(const std::string& key) const {
 
 StripIndex::StripIndex(Kv& kv, const DeviceId& device)
     : kv_(kv), prefix_(index_prefix(device)), shared_(std::make_shared<SharedStrips>(kv, device)) {
-  totals_ = load<Totals>(prefix_ + kTotals).value_or(Totals());
+  totals_ = load<Totals>(prefix_ + kTotals).value_or(Totals{.is_summarized = true});
+  if (totals_.is_summarized) shared_->mark_summarized();
 }
 
 std::optional<Strip> StripIndex::find(const ShardKey& key) const {
@@ -140,9 +124,81 @@ std::vector<Piece> StripIndex::pieces(u32 first_unit, u32 end_unit) const {
   return out;
 }
 
+bool StripIndex::sums_match(u32 first_unit, u32 end_unit, const std::vector<Piece>& pieces) const {
+  if (!totals_.is_summarized || first_unit % kUnitsPerGroup != 0 ||
+      (end_unit % kUnitsPerGroup != 0 && end_unit != ~u32{0}))
+    return false;
+  StripSum rest;
+  for (const Piece& piece : pieces) rest.add(sum_of(piece));
+  const std::string table = prefix_ + kGroupSums;
+  const std::unique_ptr<KvIterator> row = kv_.iterate();
+  for (row->seek(table + ordered(first_unit), table + ordered(end_unit)); row->valid(); row->next())
+    if (const auto sum = wire::decode<StripSum>(as_bytes(row->value())); succeeded(sum)) rest.add(*sum, -1);
+  return succeeded(row->status()) && rest == StripSum();
+}
+
+void StripIndex::add_to(Sums& sums, const Strip& strip, i64 factor) const {
+  const ShardKey& key = strip.info.key;
+  const SegmentId range = range_around(key.segment, RangeBits::wide).first;
+  if (factor > 0 || !CFS_MUTANT(store_sums_miss_removal))
+    sums[prefix_ + kRangeSums + ordered(range.value)].add(store::sum_of(key), factor);
+  for (const Piece& piece : strip.pieces())
+    sums[prefix_ + kGroupSums + ordered(piece.start / kUnitsPerGroup * kUnitsPerGroup)].add(sum_of(piece),
+                                                                                            factor);
+}
+
+void StripIndex::add_to(KvBatch& batch, Sums sums) const {
+  for (auto& [row, sum] : sums) {
+    sum.add(load<StripSum>(row).value_or(StripSum()));
+    if (sum == StripSum())
+      batch.remove(row);
+    else
+      batch.put(row, wire::encode_text(sum));
+  }
+}
+
+runtime::Task<void> StripIndex::summarize_next(runtime::Env& env) {
+  const std::string table = prefix_ + kByKey;
+  const std::string first = summarized_through_ ? table + ordered(*summarized_through_) + '\0' : table;
+  IndexReads reads = [table, first](const Kv& kv) {
+    const std::unique_ptr<KvIterator> row = kv.iterate();
+    row->seek(first, end_of_prefix(table));
+    for (std::size_t count = 0; count < kRowsPerStep && row->valid(); ++count) row->next();
+    return row->status();
+  };
+  co_await warm_index(&env, &kv_, std::move(reads));
+  KvBatch batch;
+  if (!summarized_through_) {
+    for (const char sums : {kRangeSums, kGroupSums})
+      batch.remove_range(prefix_ + sums, end_of_prefix(prefix_ + sums));
+    commit(std::exchange(batch, {}));
+  }
+  Sums sums;
+  std::unique_ptr<KvIterator> row = kv_.iterate();
+  row->seek(first, end_of_prefix(table));
+  for (std::size_t count = 0; count < kRowsPerStep && row->valid(); ++count, row->next()) {
+    Result<Strip> strip = wire::decode<Strip>(as_bytes(row->value()));
+    if (!succeeded(strip)) co_return;
+    summarized_through_ = strip->info.key = key_at_end(row->key());
+    add_to(sums, *strip, 1);
+    batch.put(disk_row(strip->info.key), {});
+  }
+  if (!succeeded(row->status())) co_return;
+  totals_.is_summarized = !row->valid();
+  row.reset();
+  add_to(batch, std::move(sums));
+  commit(std::move(batch));
+  if (totals_.is_summarized && status_) shared_->mark_summarized();
+}
+
+std::string StripIndex::disk_row(const ShardKey& key) const {
+  return disks_prefix(key).append(as_text(shared_->device));
+}
+
 std::vector<std::pair<std::string, std::string>> StripIndex::rows_of(const Strip& strip) const {
   const std::string key = ordered(strip.info.key), value = wire::encode_text(strip);
-  std::vector<std::pair<std::string, std::string>> rows{{prefix_ + kByKey + key, value}};
+  std::vector<std::pair<std::string, std::string>> rows{{prefix_ + kByKey + key, value},
+                                                        {disk_row(strip.info.key), {}}};
   if (strip.runs.empty())
     rows.emplace_back(prefix_ + kByDirectory + ordered(static_cast<u8>(strip.info.key.segment.value)) + key,
                       value);
@@ -162,6 +218,12 @@ std::optional<Strip> StripIndex::replace(const ShardKey& key, const Strip* strip
     totals_.bytes += bytes_on_disk(*strip);
     totals_.max_sequence = std::max(totals_.max_sequence, strip->sequence);
     for (auto& [row, value] : rows_of(*strip)) batch.put(std::move(row), std::move(value));
+  }
+  if (totals_.is_summarized || key <= summarized_through_) {
+    Sums sums;
+    if (old) add_to(sums, *old, -1);
+    if (strip != nullptr) add_to(sums, *strip, 1);
+    add_to(batch, std::move(sums));
   }
   commit(std::move(batch));
   if (old) shared_->outdate(key);
@@ -183,43 +245,69 @@ void StripIndex::commit(KvBatch batch) {
 
 }  // namespace detail
 
+Result<std::vector<std::size_t>> disks_to_ask(const Kv& kv, const SharedDisks& disks, const ShardKey& key) {
+  using namespace detail;
+  std::vector<std::size_t> out;
+  for (std::size_t i = 0; i < disks.size(); ++i)
+    if (disks.size() == 1 || !disks[i]->is_summarized()) out.push_back(i);
+  if (out.size() == disks.size()) return out;
+  const std::string prefix = disks_prefix(key);
+  const std::unique_ptr<KvIterator> row = kv.iterate();
+  for (row->seek(prefix, end_of_prefix(prefix)); row->valid(); row->next())
+    for (std::size_t i = 0; i < disks.size(); ++i)
+      if (row->key().ends_with(as_text(disks[i]->device)) && std::ranges::count(out, i) == 0)
+        out.push_back(i);
+  TRY(row->status());
+  return out;
+}
+
+Kv* index_of(const SharedDisks& disks) { return disks.empty() ? nullptr : &disks.front()->kv; }
+
 runtime::Task<void> warm_strip_rows(runtime::Env& env, const ShardStore& store, std::vector<ShardKey> keys) {
-  return detail::warm_indexes(&env, store.shared(),
-                              [keys = std::move(keys)](const Kv& kv, const DeviceId& device) -> Result<void> {
-                                for (const ShardKey& key : keys)
-                                  if (const auto strip = detail::find_strip(kv, device, key); !strip)
-                                    return fail(strip.error());
-                                return {};
-                              });
+  const SharedDisks disks = store.shared();
+  if (disks.empty()) co_return;
+  detail::IndexReads reads = [disks, keys = std::move(keys)](const Kv& kv) -> Result<void> {
+    for (const ShardKey& key : keys) {
+      TRY_ASSIGN(const std::vector<std::size_t> asked, disks_to_ask(kv, disks, key));
+      for (const std::size_t disk : asked)
+        if (const auto strip = detail::find_strip(kv, disks[disk]->device, key); !strip)
+          return fail(strip.error());
+    }
+    return {};
+  };
+  co_await detail::warm_index(&env, index_of(disks), std::move(reads));
 }
 
 runtime::Task<void> warm_strip_list(runtime::Env& env, const ShardStore& store, std::optional<ShardKey> after,
                                     std::size_t count) {
   using namespace detail;
-  return warm_indexes(&env, store.shared(), [after, count](const Kv& kv, const DeviceId& device) {
-    const std::string table = index_prefix(device) + kByKey;
-    const std::unique_ptr<KvIterator> row = kv.iterate();
-    row->seek(after ? table + ordered(*after) + '\0' : table, end_of_prefix(table));
-    for (std::size_t rows = 0; rows < count && row->valid(); ++rows) row->next();
-    return row->status();
-  });
+  const SharedDisks disks = store.shared();
+  count = list_share(count, disks.size());
+  for (const std::shared_ptr<SharedStrips>& disk : disks) {
+    IndexReads reads = [table = index_prefix(disk->device) + kByKey, after, count](const Kv& kv) {
+      const std::unique_ptr<KvIterator> row = kv.iterate();
+      row->seek(after ? table + ordered(*after) + '\0' : table, end_of_prefix(table));
+      for (std::size_t rows = 0; rows < count && row->valid(); ++rows) row->next();
+      return row->status();
+    };
+    co_await warm_index(&env, &disk->kv, std::move(reads));
+  }
 }
 
 runtime::Task<void> warm_strip_units(runtime::Env& env, std::shared_ptr<SharedStrips> disk,
                                      std::vector<u32> starts, u32 count) {
   using namespace detail;
-  return warm_indexes(
-      &env, {std::move(disk)},
-      [starts = std::move(starts), count](const Kv& kv, const DeviceId& device) -> Result<void> {
-        const std::string table = index_prefix(device) + kByUnit;
-        const std::unique_ptr<KvIterator> row = kv.iterate();
-        for (const u32 start : starts) {
-          row->seek(table + ordered(start), table + ordered(start + std::min(count, ~start)));
-          while (row->valid()) row->next();
-          TRY(row->status());
-        }
-        return {};
-      });
+  return warm_index(&env, &disk->kv,
+                    [table = index_prefix(disk->device) + kByUnit, starts = std::move(starts),
+                     count](const Kv& kv) -> Result<void> {
+                      const std::unique_ptr<KvIterator> row = kv.iterate();
+                      for (const u32 start : starts) {
+                        row->seek(table + ordered(start), table + ordered(start + std::min(count, ~start)));
+                        while (row->valid()) row->next();
+                        TRY(row->status());
+                      }
+                      return {};
+                    });
 }
 
 Result<void> drop_other_strip_indexes(Kv& kv, const std::vector<DeviceId>& devices) {
@@ -234,7 +322,37 @@ Result<void> drop_other_strip_indexes(Kv& kv, const std::vector<DeviceId>& devic
     row->seek(end_of_prefix(prefix), end);
   }
   TRY(row->status());
-  return batch.empty() ? Result<void>() : kv.write(batch);
+  if (batch.empty()) return {};
+  batch.put(std::string(kStripDisks), {});
+  return kv.write(batch);
+}
+
+runtime::Task<Result<void>> forget_other_disks(runtime::Env& env, Kv& kv, std::vector<DeviceId> devices) {
+  using namespace detail;
+  const std::optional<std::string> is_due = co_await kv.get(kStripDisks);
+  for (std::string next = std::string(kStripDisks) + '\0'; is_due && !next.empty();) {
+    IndexReads reads = [next](const Kv& rows) {
+      const std::unique_ptr<KvIterator> row = rows.iterate();
+      row->seek(next, end_of_prefix(kStripDisks));
+      for (std::size_t count = 0; count < kRowsPerStep && row->valid(); ++count) row->next();
+      return row->status();
+    };
+    co_await warm_index(&env, &kv, std::move(reads));
+    KvBatch batch;
+    std::unique_ptr<KvIterator> row = kv.iterate();
+    row->seek(next, end_of_prefix(kStripDisks));
+    for (std::size_t count = 0; count < kRowsPerStep && row->valid(); ++count, row->next())
+      if (std::ranges::none_of(devices,
+                               [&](const DeviceId& id) { return row->key().ends_with(as_text(id)); }))
+        batch.remove(std::string(row->key()));
+    co_await row->status();
+    next = row->valid() ? row->key() : "";
+    row.reset();
+    if (next.empty()) batch.remove(std::string(kStripDisks));
+    if (!batch.empty()) co_await kv.write(batch);
+    co_await env.executor().sleep(std::chrono::milliseconds(10));
+  }
+  co_return Result<void>();
 }
 
 }  // namespace claudefs::store

@@ -6,7 +6,7 @@
 #include "store/detail/free_units.h"
 #include "store/detail/shared_strips.h"
 #include "store/kv.h"
-#include "store/shard_store.h"
+#include "store/strip_sums.h"
 
 namespace claudefs::store::detail {
 
@@ -28,8 +28,10 @@ class StripIndex {
     u64 max_sequence = 0;
     bool built = false;    // a check has completed once
     u64 device_bytes = 0;  // of a raw device, when it was last opened
+    // The sums and the rows of kStripDisks are complete. An older release drops this field when it writes.
+    bool is_summarized = false;
     static auto fields(auto& self) {
-      return field_list(self.bytes, self.max_sequence, self.built, self.device_bytes);
+      return field_list(self.bytes, self.max_sequence, self.built, self.device_bytes, self.is_summarized);
     }
   };
   StripIndex(Kv& kv, const DeviceId& device);
@@ -43,6 +45,10 @@ class StripIndex {
   std::vector<ShardInfo> list(std::optional<ShardKey> after, std::size_t count) const;
   std::vector<ShardInfo> list_directory(u8 directory, std::optional<ShardKey> after, std::size_t count) const;
   std::vector<Piece> pieces(u32 first_unit, u32 end_unit) const;  // that start in this range
+  // True only if pieces() would return these. It reads one row for each group.
+  bool sums_match(u32 first_unit, u32 end_unit, const std::vector<Piece>& pieces) const;
+  // One step towards Totals::is_summarized. Changes may go on between the steps.
+  runtime::Task<void> summarize_next(runtime::Env& env);
 
   // Both return the strip that had the key.
   std::optional<Strip> put(const Strip& strip) { return replace(strip.info.key, &strip); }
@@ -51,6 +57,10 @@ class StripIndex {
   void set_device_bytes(u64 bytes);
 
  private:
+  using Sums = std::map<std::string, StripSum>;  // to add to these rows
+  void add_to(Sums& sums, const Strip& strip, i64 factor) const;
+  void add_to(KvBatch& batch, Sums sums) const;
+  std::string disk_row(const ShardKey& key) const;
   std::optional<Strip> replace(const ShardKey& key, const Strip* strip);
   std::vector<std::pair<std::string, std::string>> rows_of(const Strip& strip) const;
   std::vector<ShardInfo> list_rows(const std::string& table, std::optional<ShardKey> after,
@@ -65,6 +75,7 @@ class StripIndex {
   std::string prefix_;
   const std::shared_ptr<SharedStrips> shared_;
   Totals totals_;
+  std::optional<ShardKey> summarized_through_;
   mutable Result<void> status_;
 };
 

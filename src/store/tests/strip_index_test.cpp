@@ -6,8 +6,10 @@
 #include "base/tests/noise.h"
 #include "sim/run.h"
 #include "store/detail/device_map.h"
+#include "store/detail/strip_rows.h"
 #include "store/memory_kv.h"
 #include "store/tests/shards_at.h"
+#include "wire/codec.h"
 
 namespace claudefs::store::detail {
 namespace strip_index_test {
@@ -43,6 +45,85 @@ TEST(StripIndex, OfAReplacedDiskIsDropped) {
   ASSERT_TRUE(drop_other_strip_indexes(kv, {kDevice}));
   for (const DeviceId& device : {first, kDevice, last})
     EXPECT_EQ(StripIndex(kv, device).find(ShardKey()).has_value(), device == kDevice);
+}
+
+std::map<std::string, std::string> all_rows(const Kv& kv) {
+  std::map<std::string, std::string> rows;
+  const std::unique_ptr<KvIterator> row = kv.iterate();
+  for (row->seek("", "\xff\xff\xff"); row->valid(); row->next()) rows.emplace(row->key(), row->value());
+  return rows;
+}
+
+// The index of an older release has no sums, or has sums that its writes have outdated.
+TEST(StripSums, DependOnlyOnTheStripsThatAreThere) {
+  std::mt19937_64 random(1);
+  sim::World world(1);
+  sim::Node& node = world.add_node("n");
+  MemoryKv kv;
+  std::map<ShardKey, Strip> model;
+  const auto change = [&](StripIndex& index, int count) {
+    for (; count != 0; --count) {
+      const u32 n = random() % 6000;
+      const Strip strip{{{SegmentId{u64{n} * 100}}, kUnitBytes - kShardBlock}, 7, {{n * 64, 1}}};
+      if (model.erase(strip.info.key) != 0)
+        index.erase(strip.info.key);
+      else
+        index.put(model[strip.info.key] = strip);
+    }
+  };
+  const auto expect_rows_of_a_new_index = [&] {
+    MemoryKv expected;
+    StripIndex index(expected, kDevice);
+    for (const Strip& strip : model | std::views::values) index.put(strip);
+    EXPECT_TRUE(all_rows(kv) == all_rows(expected));
+  };
+  StripIndex first(kv, kDevice);
+  change(first, 10'000);
+  expect_rows_of_a_new_index();
+
+  KvBatch older;
+  StripIndex::Totals totals = first.totals();
+  totals.is_summarized = false;
+  older.put(index_prefix(kDevice) + kTotals, wire::encode_text(totals));
+  older.put(index_prefix(kDevice) + kRangeSums + ordered(u64{0}), wire::encode_text(StripSum{1, 2}));
+  older.remove_range(std::string(kStripDisks), end_of_prefix(kStripDisks));
+  ASSERT_TRUE(kv.write(older));
+  StripIndex index(kv, kDevice);
+  EXPECT_FALSE(index.sums_match(0, ~u32{0}, index.pieces(0, ~u32{0})));
+  int steps = 0;
+  for (; !index.totals().is_summarized; ++steps) {
+    change(index, 300);
+    (void)sim::run(world, node, index.summarize_next(node));
+  }
+  EXPECT_GT(steps, 2);
+  expect_rows_of_a_new_index();
+  std::vector<Piece> pieces = index.pieces(0, ~u32{0});
+  EXPECT_TRUE(index.sums_match(0, ~u32{0}, pieces));
+  ++pieces.back().sequence;
+  EXPECT_FALSE(index.sums_match(0, ~u32{0}, pieces));
+}
+
+TEST(StripIndex, NamesTheOneDiskThatHasAStrip) {
+  sim::World world(1);
+  sim::Node& node = world.add_node("n");
+  MemoryKv kv;
+  SharedDisks disks;
+  std::vector<DeviceId> devices;
+  for (u8 disk = 0; disk < 24; ++disk) {
+    StripIndex index(kv, devices.emplace_back(DeviceId{std::byte{disk}}));
+    for (u64 n = disk; n < 2400; n += 24) index.put({{{SegmentId{n}}, 1}});
+    disks.push_back(index.shared());
+  }
+  for (u64 n = 0; n < 2400; ++n)
+    ASSERT_EQ(disks_to_ask(kv, disks, {SegmentId{n}}).value(), std::vector(1, n % 24));
+  EXPECT_TRUE(disks_to_ask(kv, disks, {SegmentId{2400}}).value().empty());
+
+  devices.resize(1);
+  ASSERT_TRUE(drop_other_strip_indexes(kv, devices));
+  ASSERT_TRUE(sim::run(world, node, forget_other_disks(node, kv, devices)).value());
+  EXPECT_EQ(
+      std::ranges::count_if(all_rows(kv), [](const auto& row) { return row.first.starts_with(kStripDisks); }),
+      100);
 }
 
 // Entries overlap, repeat keys, lack pieces and span groups. Each unit must end up either free or in one

@@ -73,11 +73,11 @@ runtime::Task<bool> SegmentWalk::next() {
   const meta::ReadContext* state = background_.state(shard_);
   if (state == nullptr || background_.stopping) co_return false;
   const std::size_t count = last_ == SegmentId{} ? kSegmentsInFirstStep : kSegmentsAStep;
-  meta::ShardMachine::Reads step = [last = last_, count](const meta::ReadContext& rows) {
-    (void)load_segments(rows, last, count);
+  meta::ShardMachine::Reads step = [last = last_, count, end = end_](const meta::ReadContext& rows) {
+    (void)load_segments(rows, last, count, end);
   };
   co_await background_.warm(shard_, std::move(step));
-  segments = load_segments(*state, last_, count);
+  segments = load_segments(*state, last_, count, end_);
   saw_all_ = segments.size() < count;
   if (!segments.empty()) last_ = segments.back().id;
   co_return true;

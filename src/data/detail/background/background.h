@@ -9,6 +9,7 @@
 #include <set>
 
 #include "data/chunk_io.h"
+#include "data/detail/background/budget.h"
 #include "data/detail/background/throttle.h"
 #include "data/detail/index/records.h"
 #include "data/detail/segments/nodes.h"
@@ -17,6 +18,7 @@
 #include "meta/shard_service.h"
 #include "runtime/shared_semaphore.h"
 #include "runtime/sync.h"
+#include "store/strip_sums.h"
 
 namespace claudefs::data {
 
@@ -71,6 +73,7 @@ struct Background {
   runtime::NamedSemaphores semaphores = {};  // of the whole node
   // ShardMachine::warm_if_cold() of a shard that is here.
   std::function<runtime::Task<void>(ShardId, meta::ShardMachine::Reads)> warm = {};
+  BackgroundBudget budget = BackgroundBudget();
   bool stopping = false;              // leader tasks end at their next round
   runtime::Instant last_walk_step{};  // scheduled by any SegmentWalk of this reactor
 
@@ -91,6 +94,11 @@ struct Background {
 class SegmentWalk {
  public:
   SegmentWalk(Background& background, ShardId shard) : background_(background), shard_(shard) {}
+  SegmentWalk(Background& background, ShardId shard, store::SegmentIds only)
+      : background_(background),
+        shard_(shard),
+        last_{std::max<u64>(only.first.value, 1) - 1},
+        end_(only.last) {}
   // Waits a little between two steps. Returns false at the end of the table, or earlier if this node stops or
   // does not have the shard any more.
   runtime::Task<bool> next();
@@ -101,7 +109,7 @@ class SegmentWalk {
  private:
   Background& background_;
   const ShardId shard_;
-  SegmentId last_{};
+  SegmentId last_{}, end_{~u64{0}};
   bool saw_all_ = false;
 };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "data/detail/background/segment_reads.h"
+#include "data/detail/index/strip_sums.h"
 #include "meta/level.h"
 #include "runtime/rounds.h"
 
@@ -66,16 +67,21 @@ Task<bool> QueueWalk::next() {
 
 bool SegmentIndexer::has_work(ShardId shard) const {
   const meta::ReadContext* state = background_.state(shard);
-  return state != nullptr && !background_.stopping &&
-         !state->load<SegmentIndexHead>(kIndexHeadKey).value_or(SegmentIndexHead()).is_complete() &&
-         meta::level_of(*state) >= 3;
+  if (state == nullptr || background_.stopping) return false;
+  if (!state->load<SegmentIndexHead>(kIndexHeadKey).value_or(SegmentIndexHead()).is_complete())
+    return meta::level_of(*state) >= 3;
+  return !has_strip_sums(*state) && meta::level_of(*state) >= kNodeScaleLevel;
 }
 
 // This never ends, because a restore from an older backup replaces the shard's rows.
 Task<void> SegmentIndexer::run(ShardId shard) {
   runtime::Executor& executor = background_.env.executor();
   while (!background_.stopping) {
-    co_await background_.warm(shard, meta::reads_of_row(kIndexHeadKey));
+    meta::ShardMachine::Reads heads = [](const meta::ReadContext& rows) {
+      (void)rows.get(kIndexHeadKey);
+      (void)has_strip_sums(rows);
+    };
+    co_await background_.warm(shard, std::move(heads));
     while (has_work(shard) && co_await background_.router.call(shard, IndexSegments()).result())
       co_await executor.sleep(kIndexerPause);
     co_await runtime::sleep_until_round(executor, kIndexerRound);

@@ -3,7 +3,9 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "cluster/ask_shards.h"
 #include "codec/chunk_frame.h"
+#include "data/detail/background/segment_reads.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/index/segment_index.h"
 #include "data/detail/index/wanted.h"
@@ -75,10 +77,58 @@ std::vector<SegmentBatch> into_batches(const meta::ReadContext* state, std::vect
   return out;
 }
 
+// The pointers belong to the awaiting work_on_batches().
+static runtime::Task<void> work_on_next(Background* background, std::span<SegmentBatch>* left,
+                                        const BatchWork* work) {
+  while (!left->empty() && !background->stopping) {
+    SegmentBatch batch = std::move(left->front());
+    *left = left->subspan(1);
+    if (!co_await (*work)(std::move(batch))) *left = {};
+  }
+}
+
+runtime::Task<void> work_on_batches(Background* background, std::vector<SegmentBatch> batches,
+                                    std::size_t at_once, BatchWork work) {
+  std::span left(batches);
+  std::vector<runtime::Task<void>> workers;
+  while (workers.size() < std::min(at_once, batches.size()))
+    workers.push_back(work_on_next(background, &left, &work));
+  if (!workers.empty()) co_await runtime::join_all(background->env.executor(), std::move(workers));
+}
+
 void look_for_pins(const meta::ReadContext* state, SegmentBatch& batch, Hlc now) {
   if (state == nullptr) return;
   for (const SegmentRecord& segment : batch.segments)
     batch.kept.pinned = batch.kept.pinned || is_kept_on_flash(*state, segment.id, now);
+}
+
+static std::vector<ShardId> index_shards_of(const Background& background, SegmentId segment) {
+  const meta::ReadContext* const state = background.state(shard_of(segment));
+  const auto known = state != nullptr ? state->load<IndexShards>(index_shards_key(segment)) : std::nullopt;
+  return known && known->shards.size() < IndexShards::kMax ? known->shards : std::vector<ShardId>();
+}
+
+// If the hint lacks a shard, the segment stays live. The next attempt then finds nothing there, and asks all.
+runtime::Task<Result<std::vector<ChunksInReply>>> find_live_chunks(Background* background,
+                                                                   std::vector<SegmentId> segments) {
+  std::vector<ChunksInReply> out;
+  if (segments.empty()) co_return out;
+  co_await background->warm(shard_of(segments.front()), reads_of_segments(segments));
+  std::map<ShardId, ChunksIn> asks;
+  for (const SegmentId segment : segments)
+    for (const ShardId shard : index_shards_of(*background, segment)) asks[shard].segments.push_back(segment);
+  auto replies = co_await cluster::ask_shards(background->env, background->router, std::move(asks));
+  std::set<SegmentId> found;
+  for (auto& [shard, reply] : replies) {
+    for (const ChunksInReply::Row& row : reply.rows) found.insert(row.location.segment);
+    out.push_back(std::move(reply));
+  }
+  std::erase_if(segments, [&found](SegmentId segment) { return found.contains(segment); });
+  if (segments.empty()) co_return out;
+  replies =
+      co_await cluster::ask_all_shards(background->env, background->router, ChunksIn(std::move(segments)));
+  for (auto& [shard, reply] : replies) out.push_back(std::move(reply));
+  co_return out;
 }
 
 runtime::Task<Result<PackedChunks>> ChunkPacker::write(std::vector<Buffer> chunks, KeptAs kept,

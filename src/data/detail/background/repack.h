@@ -27,11 +27,20 @@ struct SegmentBatch {
 std::vector<SegmentBatch> into_batches(const meta::ReadContext* state, std::vector<SegmentRecord> segments,
                                        Hlc now);
 
+// Keeps `at_once` calls under way, in order, until one returns false or the node stops.
+using BatchWork = std::function<runtime::Task<bool>(SegmentBatch)>;
+runtime::Task<void> work_on_batches(Background* background, std::vector<SegmentBatch> batches,
+                                    std::size_t at_once, BatchWork work);
+
 // The batch may have waited for its turn, and a file with content in it may be pinned since.
 void look_for_pins(const meta::ReadContext* state, SegmentBatch& batch, Hlc now);
 
 // Evicted content passes through flash when it moves. True if the uploads have to catch up first.
 runtime::Task<bool> waits_for_uploads(Background* background, ShardId shard, KeptAs kept);
+
+// Asks only the shards that index these segments, if the table knows them.
+runtime::Task<Result<std::vector<ChunksInReply>>> find_live_chunks(Background* background,
+                                                                   std::vector<SegmentId> segments);
 
 struct PackedChunks {
   std::vector<Location> places;  // in the order of the request

@@ -11,7 +11,7 @@ void read_segment_rows(const meta::ReadContext& state, SegmentId segment) {
   const auto record = state.load<SegmentRecord>(segment_key(segment));
   if (!record) return;
   (void)wanted_of(state, segment);
-  for (const auto key : {encrypted_segment_key, stored_key, kept_key, required_key})
+  for (const auto key : {encrypted_segment_key, index_shards_key, stored_key, kept_key, required_key})
     (void)state.get(key(segment));
   (void)belongs_in_store(state, *record);
   (void)is_required(state, *record);

@@ -4,6 +4,7 @@
 
 #include <atomic>
 
+#include "data/detail/background/budget.h"
 #include "runtime/env.h"
 #include "runtime/pacer.h"
 #include "runtime/scope.h"
@@ -24,11 +25,10 @@ class Throttle {
   const SharedPtr& shared() const { return shared_; }
 
   static constexpr u64 kBusyRate = 48_MiB;  // bytes a second; the least default
-  static constexpr u64 kIdleRate = 2_GiB;
   static constexpr runtime::Duration kBusyFor = std::chrono::milliseconds(300);
 
   struct Shared {
-    std::atomic<u64> busy_rate = kBusyRate;
+    std::atomic<u64> busy_rate = kBusyRate, idle_rate = BackgroundBudget().idle_rate;
     std::atomic<i64> foreground_at = INT64_MIN / 2;
     runtime::ThreadLock lock;  // for `pacer`
     runtime::Pacer pacer;
@@ -38,6 +38,7 @@ class Throttle {
   void set_busy_rate(u64 rate, u64 capacity) {
     shared_->busy_rate = rate != 0 ? rate : std::max(kBusyRate, capacity / 86'400);
   }
+  void set_idle_rate(u64 rate) { shared_->idle_rate = rate; }
   // Call this when a client's call has moved bytes.
   void note_foreground() {
     // Rarely, so that the reactors do not contend for the cache line.
@@ -57,7 +58,7 @@ class Throttle {
     return env_.now() - runtime::Instant{shared_->foreground_at.load(std::memory_order_relaxed)};
   }
   runtime::Instant reserve(u64 bytes) {
-    const u64 rate = std::max<u64>(shared_->busy_rate, busy() ? 0 : kIdleRate);
+    const u64 rate = std::max<u64>(shared_->busy_rate, busy() ? 0 : shared_->idle_rate.load());
     const std::lock_guard held(shared_->lock);
     return shared_->pacer.reserve(env_.now(), bytes, rate).begin;
   }

@@ -64,6 +64,7 @@ Handlers::Handlers(Parts parts)
   on<ShardRead>(&Handlers::shard_read, kClients);
   on<ShardRemove>(&Handlers::shard_remove);
   on<ShardHolds>(&Handlers::shard_holds);
+  on<SumStrips>(&Handlers::sum_strips);
   on<ReserveSpace>(&Handlers::reserve_space, kClients);
 }
 
@@ -260,6 +261,20 @@ Handlers::Answer<ShardHolds> Handlers::shard_holds(ShardHolds message, Request) 
   for (const store::ShardKey key : message.keys)
     reply.held.push_back(shards_.contains(key) && !bad_.contains(key) ? 1 : 0);
   co_return reply_of<ShardHolds>(std::move(reply));
+}
+
+Handlers::Answer<SumStrips> Handlers::sum_strips(SumStrips message, Request) {
+  const store::SegmentIds within = message.within;
+  if (within.first > within.last ||
+      (message.is_narrow && within != store::range_around(within.first, store::RangeBits::wide)))
+    co_return fail(Errc::invalid_argument, "not a range of segments that has sums");
+  if (shards_.is_checking_index()) co_await shards_.index_status();
+  const auto bits = message.is_narrow ? store::RangeBits::narrow : store::RangeBits::wide;
+  store::RangeSums sums = co_await store::sum_strips(env_, shards_, within, bits);
+  // Any change makes the leader list the range.
+  for (auto bad = bad_.lower_bound({within.first}); bad != bad_.end() && bad->segment <= within.last; ++bad)
+    sums[store::range_around(bad->segment, bits).first].add(store::sum_of_one({bad->segment.value}));
+  co_return reply_of<SumStrips>({std::move(sums)});
 }
 
 }  // namespace claudefs::data

@@ -57,6 +57,7 @@ class Handlers {
   Answer<ShardWrite> shard_write(ShardWrite message, net::Request request);
   Answer<ShardRemove> shard_remove(ShardRemove message, net::Request request);
   Answer<ShardHolds> shard_holds(ShardHolds message, net::Request request);
+  Answer<SumStrips> sum_strips(SumStrips message, net::Request request);
   Answer<ReserveSpace> reserve_space(ReserveSpace message, net::Request request);
   // True if the index has the shard but the disk does not. Then it is noted as bad.
   runtime::Task<bool> note_if_missing(store::ShardKey key);

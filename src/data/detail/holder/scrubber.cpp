@@ -91,11 +91,17 @@ Task<std::optional<store::ShardKey>> Scrubber::count_shards() {
 Task<bool> Scrubber::check_shards(std::optional<store::ShardKey> after, std::optional<store::ShardKey> last) {
   for (;;) {
     co_await store::warm_strip_list(background_.env, shards_, after, kScrubPage);
-    const std::vector<store::ShardInfo> page = shards_.list(after, kScrubPage);
-    for (const store::ShardInfo& shard : page) {
-      if (last && shard.key > *last) co_return true;
-      if (!co_await turn(shard.length)) co_return false;
-      co_await check(shard);
+    std::vector<store::ShardInfo> page = shards_.list(after, kScrubPage);
+    std::erase_if(page, [&last](const store::ShardInfo& shard) { return last && shard.key > *last; });
+    for (auto next = page.begin(); next != page.end();) {
+      std::vector<Task<void>> checks;
+      u64 bytes = 0;
+      for (; next != page.end() && checks.size() < background_.budget.scrubs; ++next) {
+        bytes += next->length;
+        checks.push_back(check(*next));
+      }
+      if (!co_await turn(bytes)) co_return false;
+      co_await runtime::join_all(background_.env.executor(), std::move(checks));
       status_.pass_total = std::max(status_.pass_total, status_.pass_bytes);  // new shards count too
     }
     if (page.size() < kScrubPage) co_return true;

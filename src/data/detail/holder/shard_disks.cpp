@@ -36,6 +36,7 @@ class ShardDisksImpl final : public ShardDisks {
     for (Disk& disk : disks)
       disks_.push_back(
           std::make_unique<One>(std::move(disk.shards), DiskHealth(env, "its data disk " + disk.name)));
+    for (const auto& disk : disks_) std::ranges::copy(disk->shards->shared(), std::back_inserter(shared_));
   }
 
   const std::string& fault(std::size_t disk) const override { return disks_[disk]->health.fault(); }
@@ -124,8 +125,8 @@ class ShardDisksImpl final : public ShardDisks {
   }
 
   Task<Result<void>> remove(ShardKey key) override {
-    Result<void> out;
-    for (const auto& disk : disks_) {
+    Result<void> out = index_status();
+    for (One* disk : to_ask(key)) {
       Result<void> removed = co_await disk->shards->remove(key).result();
       if (!removed && disk->health.sound()) out = std::move(removed);
     }
@@ -134,18 +135,29 @@ class ShardDisksImpl final : public ShardDisks {
 
   std::vector<ShardInfo> list(std::optional<ShardKey> after, std::size_t count) const override {
     std::vector<ShardInfo> out;
-    for (const One* disk : sound()) {
-      const std::vector<ShardInfo> more = disk->shards->list(after, count);
-      out.insert(out.end(), more.begin(), more.end());
-    }
-    std::ranges::sort(out, {}, &ShardInfo::key);
-    const auto twice = std::ranges::unique(out, {}, &ShardInfo::key);
-    out.erase(twice.begin(), twice.end());
+    const std::size_t share = store::list_share(count, disks_.size());
+    do {
+      std::vector<ShardInfo> page;
+      std::optional<ShardKey> complete_through;  // nothing: every disk's list has ended
+      for (const One* disk : sound()) {
+        const std::vector<ShardInfo> more = disk->shards->list(after, share);
+        page.insert(page.end(), more.begin(), more.end());
+        if (!more.empty() && more.size() == share)
+          complete_through = std::min(more.back().key, complete_through.value_or(more.back().key));
+      }
+      std::ranges::sort(page, {}, &ShardInfo::key);
+      for (const ShardInfo& strip : page)
+        if ((!complete_through || strip.key <= *complete_through) &&
+            (out.empty() || out.back().key != strip.key))
+          out.push_back(strip);
+      after = complete_through;
+    } while (after && out.size() < count);
     out.resize(std::min(out.size(), count));
     return out;
   }
   bool contains(ShardKey key) const override {
-    return std::ranges::any_of(sound(), [key](const One* disk) { return disk->shards->contains(key); });
+    return std::ranges::any_of(
+        to_ask(key), [key](const One* disk) { return disk->counts() && disk->shards->contains(key); });
   }
   u64 used_bytes() const override {
     u64 sum = 0;
@@ -167,11 +179,7 @@ class ShardDisksImpl final : public ShardDisks {
     }
     return sum;
   }
-  std::vector<std::shared_ptr<store::SharedStrips>> shared() const override {
-    std::vector<std::shared_ptr<store::SharedStrips>> out;
-    for (const auto& disk : disks_) std::ranges::copy(disk->shards->shared(), std::back_inserter(out));
-    return out;
-  }
+  store::SharedDisks shared() const override { return shared_; }
   void stop_sharing() override {
     for (const auto& disk : disks_) disk->shards->stop_sharing();
   }
@@ -182,6 +190,7 @@ class ShardDisksImpl final : public ShardDisks {
  private:
   struct One {
     One(std::unique_ptr<store::ShardStore> s, DiskHealth h) : shards(std::move(s)), health(std::move(h)) {}
+    bool counts() const { return health.sound() || CFS_MUTANT(data_failed_disk_counts); }
     u64 free_bytes() const {
       const u64 capacity = shards->capacity_bytes();
       return capacity - std::min(capacity, shards->used_bytes() + *under_way);
@@ -194,15 +203,25 @@ class ShardDisksImpl final : public ShardDisks {
   std::vector<One*> sound() const {
     std::vector<One*> out;
     for (const auto& disk : disks_)
-      if (disk->health.sound() || CFS_MUTANT(data_failed_disk_counts)) out.push_back(disk.get());
+      if (disk->counts()) out.push_back(disk.get());
+    return out;
+  }
+  // After an error of the index it returns all, which then fail by themselves.
+  std::vector<One*> to_ask(ShardKey key) const {
+    std::vector<One*> out;
+    if (shared_.size() == disks_.size())
+      if (const auto asked = store::disks_to_ask(*store::index_of(shared_), shared_, key)) {
+        for (const std::size_t position : *asked) out.push_back(disks_[position].get());
+        return out;
+      }
+    for (const auto& disk : disks_) out.push_back(disk.get());
     return out;
   }
   // The sound ones come first.
   std::vector<One*> holders(ShardKey key) const {
-    std::vector<One*> out;
-    for (const bool is_sound : {true, false})
-      for (const auto& disk : disks_)
-        if (disk->health.sound() == is_sound && disk->shards->contains(key)) out.push_back(disk.get());
+    std::vector<One*> out = to_ask(key);
+    std::erase_if(out, [key](const One* disk) { return !disk->shards->contains(key); });
+    std::ranges::stable_partition(out, [](const One* disk) { return disk->health.sound(); });
     return out;
   }
   // Weighted by free space, so that all disks become full at the same time. Null if all are full.
@@ -229,7 +248,7 @@ class ShardDisksImpl final : public ShardDisks {
   std::vector<One*> in_order_for(ShardKey key) {
     std::vector<One*> disks = sound();
     std::ranges::stable_sort(disks, std::greater(), &One::free_bytes);
-    auto first = std::ranges::find_if(disks, [key](const One* disk) { return disk->shards->contains(key); });
+    auto first = std::ranges::find_first_of(disks, holders(key));
     if (first == disks.end()) first = std::ranges::find(disks, choose(disks));
     if (first != disks.end()) std::rotate(disks.begin(), first, first + 1);
     return disks;
@@ -237,6 +256,7 @@ class ShardDisksImpl final : public ShardDisks {
 
   runtime::Random& random_;
   std::vector<std::unique_ptr<One>> disks_;
+  store::SharedDisks shared_;  // of each
 };
 
 }  // namespace

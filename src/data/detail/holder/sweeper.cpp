@@ -9,7 +9,8 @@ namespace claudefs::data {
 using namespace std::chrono_literals;
 using runtime::Task;
 
-constexpr std::size_t kBatch = 512;
+constexpr std::size_t kFirstBatch = 16, kBatch = 512;
+constexpr runtime::Duration kBetweenBatches = 50ms;
 constexpr std::size_t kBatchesPerAudit = 32;
 constexpr runtime::Duration kMayComeWithin = 10min;  // from writing a shard to its place in the table
 
@@ -40,8 +41,54 @@ Task<std::map<SegmentId, SegmentRecord>> Sweeper::records_of(std::set<SegmentId>
   co_return out;
 }
 
-// A node that was down or cut off has missed deletions, and checks everything. Otherwise a sweep checks only
-// the next part, so that an idle node does the same work at any size.
+void Sweeper::add_ranges(const std::vector<store::SegmentIds>& ranges) {
+  for (auto [first, last] : ranges) {
+    auto at = ranges_.upper_bound(first);
+    if (at != ranges_.begin() && std::prev(at)->second >= first) --at;
+    for (; at != ranges_.end() && at->first <= last; at = ranges_.erase(at)) {
+      first = std::min(first, at->first);
+      last = std::max(last, at->second);
+    }
+    if (first <= last) ranges_[first] = last;
+  }
+}
+
+// A node that was down or cut off has missed deletions, and leaders of older releases do not say where.
+void Sweeper::add_all_after_outage() {
+  const std::vector<cluster::NodeFormats>& formats = background_.router.map().formats;
+  const bool are_told = std::ranges::any_of(
+      formats, [](const cluster::NodeFormats& node) { return node.level >= kNodeScaleLevel; });
+  if (std::exchange(outages_seen_, background_.watch.returns()) != background_.watch.returns() && !are_told)
+    add_ranges({{SegmentId{}, SegmentId{~u64{0}}}});
+}
+
+Task<void> Sweeper::sweep_ranges() {
+  if (shards_.is_checking_index()) co_return;
+  add_all_after_outage();
+  for (const auto& [first, last] : std::exchange(ranges_, {}))
+    if (!co_await sweep_range({first, last})) add_ranges({{first, last}});
+}
+
+// Returns false if a shard did not answer.
+Task<bool> Sweeper::sweep_range(store::SegmentIds range) {
+  std::optional<store::ShardKey> after;
+  if (range.first != SegmentId{}) after = {SegmentId{range.first.value - 1}, UINT8_MAX, UINT32_MAX};
+  bool is_answered = true;
+  // Most ranges are small, and a page costs its rows on every disk.
+  for (std::size_t count = kFirstBatch; !background_.stopping; count = std::min(2 * count, kBatch)) {
+    co_await store::warm_strip_list(background_.env, shards_, after, count);
+    std::vector<store::ShardKey> keys;
+    for (const store::ShardInfo& held : shards_.list(after, count))
+      if (held.key.segment <= range.last) keys.push_back(held.key);
+    is_answered &= co_await sweep_batch(keys, suspects_);
+    if (keys.size() < count) break;
+    after = keys.back();
+    if (count == kBatch) co_await background_.env.executor().sleep(kBetweenBatches);
+  }
+  co_return is_answered;
+}
+
+// It checks only the next part, so that an idle node does the same work at any size.
 Task<void> Sweeper::sweep_shards() {
   while (shards_.is_checking_index() && !background_.stopping) co_await background_.env.executor().sleep(1s);
   Suspects suspects;
@@ -52,19 +99,16 @@ Task<void> Sweeper::sweep_shards() {
   std::erase_if(keys, [this](store::ShardKey key) { return !shards_.contains(key); });
   for (std::size_t at = 0; at < keys.size(); at += kBatch) {
     const std::span batch = std::span(keys).subspan(at, std::min(kBatch, keys.size() - at));
-    co_await sweep_batch(std::vector(batch.begin(), batch.end()), suspects);
+    (void)co_await sweep_batch(std::vector(batch.begin(), batch.end()), suspects);
   }
-  const bool checks_all =
-      std::exchange(outages_seen_, background_.watch.returns()) != background_.watch.returns();
-  if (checks_all) cursor_.reset();
-  for (std::size_t batch = 0; (checks_all || batch < kBatchesPerAudit) && !background_.stopping; ++batch) {
+  for (std::size_t batch = 0; batch < kBatchesPerAudit && !background_.stopping; ++batch) {
     keys.clear();
     co_await store::warm_strip_list(background_.env, shards_, cursor_, kBatch);
     for (const store::ShardInfo& held : shards_.list(cursor_, kBatch)) keys.push_back(held.key);
     cursor_ = keys.size() == kBatch ? std::optional(keys.back()) : std::nullopt;
-    co_await sweep_batch(keys, suspects);
+    (void)co_await sweep_batch(keys, suspects);
     if (!cursor_) break;
-    co_await background_.env.executor().sleep(50ms);
+    co_await background_.env.executor().sleep(kBetweenBatches);
   }
   suspects_ = std::move(suspects);
 }
@@ -76,16 +120,18 @@ static bool is_outdated(const SegmentRecord& record, const store::ShardKey& key)
 }
 
 // Deletes outdated shards, and those that the table has not named for a while: one that is not there now may
-// be about to be put there. `suspects` belongs to the awaiting sweep_shards().
-Task<void> Sweeper::sweep_batch(std::vector<store::ShardKey> keys, Suspects& suspects) {
+// be about to be put there. `suspects` belongs to the caller. Returns false if a shard did not answer.
+Task<bool> Sweeper::sweep_batch(std::vector<store::ShardKey> keys, Suspects& suspects) {
   std::set<SegmentId> segments;
   for (const store::ShardKey& key : keys) segments.insert(key.segment);
   const std::map<SegmentId, SegmentRecord> records = co_await records_of(std::move(segments));
   std::size_t removed = 0;
+  bool is_answered = true;
   for (const store::ShardKey& key : keys) {
     const auto it = records.find(key.segment);
     if (it == records.end()) {
-      outages_seen_.reset();  // its shard did not answer, so the next sweep is a full one too
+      is_answered = false;
+      if (const auto known = suspects_.find(key); known != suspects_.end()) suspects.insert(*known);
       continue;
     }
     const SegmentRecord& record = it->second;
@@ -103,6 +149,7 @@ Task<void> Sweeper::sweep_batch(std::vector<store::ShardKey> keys, Suspects& sus
     ++removed;
   }
   if (removed != 0) log::info("data", "removed shards that nothing refers to", {log::kv("shards", removed)});
+  co_return is_answered;
 }
 
 }  // namespace claudefs::data

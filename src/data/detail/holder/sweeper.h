@@ -16,19 +16,25 @@ class Sweeper {
   Sweeper(Background& background, store::Journal& journal, store::ShardStore& shards)
       : background_(background), journal_(journal), shards_(shards) {}
   runtime::Task<void> sweep_journal();  // once
-  runtime::Task<void> sweep_shards();   // once
+  // These two must not overlap.
+  runtime::Task<void> sweep_shards();  // once: the suspects, and the next part of all strips
+  runtime::Task<void> sweep_ranges();  // once: those that were added
+  void add_ranges(const std::vector<store::SegmentIds>& ranges);
 
  private:
   runtime::Task<std::map<SegmentId, SegmentRecord>> records_of(std::set<SegmentId> segments);
   using Suspects = std::map<store::ShardKey, runtime::Instant>;  // since when
-  runtime::Task<void> sweep_batch(std::vector<store::ShardKey> keys, Suspects& suspects);
+  runtime::Task<bool> sweep_batch(std::vector<store::ShardKey> keys, Suspects& suspects);
+  runtime::Task<bool> sweep_range(store::SegmentIds range);
+  void add_all_after_outage();
 
   Background& background_;
   store::Journal& journal_;
   store::ShardStore& shards_;
   Suspects suspects_;  // shards that the last sweep did not find in the table either
   std::optional<store::ShardKey> cursor_;
-  std::optional<u64> outages_seen_;  // NodeWatch::returns(): to a node that was cut off, all others return
+  std::map<SegmentId, SegmentId> ranges_;  // first and last; they do not overlap
+  u64 outages_seen_ = 0;  // NodeWatch::returns(): to a node that was cut off, all others return
 };
 
 }  // namespace claudefs::data

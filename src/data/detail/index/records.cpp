@@ -6,6 +6,7 @@
 #include "data/detail/index/hooks.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/index/segment_index.h"
+#include "data/detail/index/strip_sums.h"
 #include "data/detail/index/wanted.h"
 #include "data/detail/tier/records.h"
 #include "data/detail/tier/required.h"
@@ -66,14 +67,15 @@ static bool is_empty(const SegmentRecord& record) {
   return record.live_bytes == 0;
 }
 
-std::vector<SegmentRecord> load_segments(const meta::ReadContext& context, SegmentId after,
-                                         std::size_t count) {
+std::vector<SegmentRecord> load_segments(const meta::ReadContext& context, SegmentId after, std::size_t count,
+                                         SegmentId last) {
   std::vector<SegmentRecord> records;
   // After a scan from the table's very beginning, the state remembers that the table is empty.
   const std::string first =
       after == SegmentId{} ? std::string(kSegmentPrefix) : segment_key(SegmentId{after.value + 1});
   context.scan(kSegmentPrefix, first, [&](std::string_view, std::string_view value) {
     Result<SegmentRecord> record = wire::decode<SegmentRecord>(as_bytes(value));
+    if (record && record->id > last) return false;
     if (record) records.push_back(std::move(*record));
     return records.size() < count;
   });
@@ -92,6 +94,7 @@ void put_segment(meta::ApplyContext& context, const SegmentRecord& record) {
   const auto before = context.load<SegmentRecord>(segment_key(record.id));
   SegmentChange change(context, record.id);
   context.store(segment_key(record.id), record);
+  update_strip_sums(context, before ? &*before : nullptr, &record);
   if (record.state == SegmentState::away) forget_required(context, record.id);
   change.commit();
   mark(open_segment_key(record.id), before && before->state == SegmentState::open,
@@ -99,15 +102,19 @@ void put_segment(meta::ApplyContext& context, const SegmentRecord& record) {
   mark(dead_segment_key(record.id), before && is_dead(*before), is_dead(record));
 }
 std::string encrypted_segment_key(SegmentId segment) { return "e" + big_endian(segment.value); }
+std::string index_shards_key(SegmentId segment) { return "I" + big_endian(segment.value); }
 
 void remove_segment(meta::ApplyContext& context, SegmentId segment) {
   SegmentChange change(context, segment);
+  if (const auto before = context.load<SegmentRecord>(segment_key(segment)))
+    update_strip_sums(context, &*before, nullptr);
   context.remove(segment_key(segment));
   forget_required(context, segment);
   change.commit();
   context.remove(open_segment_key(segment));
   context.remove(dead_segment_key(segment));
-  if (context.get(encrypted_segment_key(segment))) context.remove(encrypted_segment_key(segment));
+  for (const auto key : {encrypted_segment_key, index_shards_key})
+    if (context.get(key(segment))) context.remove(key(segment));
   forget_want(context, segment);
   forget_stored(context, segment);
   forget_kept(context, segment);
@@ -126,7 +133,8 @@ void add_to_totals(meta::ApplyContext& context, const TotalsDelta& delta) {
 
 void IndexEffects::emit(meta::ApplyContext& context) const {
   for (const auto& [segment, bytes] : live_bytes)
-    context.emit(shard_of(segment), SegmentDelta{segment, bytes, required.contains(segment)});
+    context.emit(shard_of(segment),
+                 SegmentDelta{segment, bytes, required.contains(segment), context.shard()});
   std::map<ShardId, RequireSegments> others;
   for (const SegmentId segment : required)
     if (!live_bytes.contains(segment)) others[shard_of(segment)].segments.push_back(segment);

@@ -81,8 +81,8 @@ std::optional<ZeroEntry> parse_zero_key(std::string_view key);
 std::optional<SegmentId> parse_segment_key(std::string_view key);  // of any of the segment prefixes
 
 // The next `count` records after a segment, in the order of their ids.
-std::vector<SegmentRecord> load_segments(const meta::ReadContext& context, SegmentId after,
-                                         std::size_t count);
+std::vector<SegmentRecord> load_segments(const meta::ReadContext& context, SegmentId after, std::size_t count,
+                                         SegmentId last = SegmentId{~u64{0}});
 void put_segment(meta::ApplyContext& context, const SegmentRecord& record);
 void remove_segment(meta::ApplyContext& context, SegmentId segment);
 struct TotalsDelta {
@@ -115,8 +115,18 @@ struct SegmentDelta {  // command, emitted by ChunkDeltas and ReclaimChunks
   SegmentId segment{};
   i64 live_bytes = 0;
   bool required = false;  // from level 5: as RequireSegments
-  static auto fields(auto& self) { return field_list(self.segment, self.live_bytes, self.required); }
+  std::optional<ShardId> from = {};
+  static auto fields(auto& self) {
+    return field_list(self.segment, self.live_bytes, self.required, self.from);
+  }
 };
+// From level 5, a hint: the shards that have indexed chunks of a segment.
+struct IndexShards {
+  static constexpr std::size_t kMax = 32;  // so many stand for all
+  std::vector<ShardId> shards;
+  static auto fields(auto& self) { return field_list(self.shards); }
+};
+std::string index_shards_key(SegmentId segment);
 
 // --- compaction ---
 // The chunks in some segments that the index has and something refers to, in the order of their places. The

@@ -6,6 +6,7 @@
 #include "codec/stripe_layout.h"
 #include "data/census.h"
 #include "data/detail/index/records.h"
+#include "data/detail/index/strip_sums.h"
 #include "data/detail/tier/records.h"
 #include "data/detail/tier/required.h"
 #include "meta/hlc.h"
@@ -269,8 +270,9 @@ Result<meta::Nothing> apply_index_segments(meta::ApplyContext& context, const In
   if (meta::level_of(context) < 3) return fail(Errc::unsupported, meta::kNeedsLevel);
   if (op.discard) discard_segment_index(context);
   SegmentIndexHead head = context.load<SegmentIndexHead>(kIndexHeadKey).value_or(SegmentIndexHead());
-  if (head.is_complete()) return meta::Nothing{};
   const std::size_t count = std::clamp<u32>(op.segments_max, 1, kIndexBatchMax);
+  if (meta::level_of(context) >= kNodeScaleLevel) build_strip_sums(context, count);
+  if (head.is_complete()) return meta::Nothing{};
   if (head.indexed_through == SegmentId{}) {
     const auto stale = index_rows(context, kIndexBatchMax);
     for (const auto& [key, value] : stale) context.remove(key);
@@ -301,6 +303,7 @@ void MemorySegmentIndex::scan(std::string_view prefix, std::string_view first,
 
 std::optional<std::string> segment_index_error(const meta::ReadContext& shard) {
   const SegmentIndexHead head = shard.load<SegmentIndexHead>(kIndexHeadKey).value_or(SegmentIndexHead());
+  if (auto wrong = strip_sums_error(shard)) return wrong;
   if (head.indexed_through == SegmentId{}) return std::nullopt;
   MemorySegmentIndex expected;
   for (const SegmentRecord& record : load_segments(shard, {}, ~std::size_t{0}))

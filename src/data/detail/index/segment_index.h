@@ -122,7 +122,8 @@ bool index_misses(const meta::ReadContext& state, const SegmentRecord& record);
 // Makes the leader build the index again.
 void discard_segment_index(meta::ApplyContext& context);
 
-// Command of level 3: indexes the next segments, after removing the rows of a discarded index.
+// Command of level 3: indexes the next segments, after removing the rows of a discarded index. From level 5
+// it also builds the sums of strips.
 struct IndexSegments {
   static constexpr u16 kKind = 0x0260;
   using Reply = meta::Nothing;

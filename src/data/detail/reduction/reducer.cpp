@@ -23,7 +23,7 @@ constexpr runtime::Duration kReduceRound = 10s;
 constexpr runtime::Duration kReduceRetryAfter = 60s;
 constexpr u64 kPlainAtOnce = 16_MiB;
 constexpr u64 kFullFrom = 90;            // per cent of what a node may hold; the rest is for compaction
-constexpr u64 kReduceIdleRate = 32_MiB;  // stored bytes a second to look at, at most
+constexpr u64 kReduceIdleRate = 32_MiB;  // stored bytes a second to look at, for each permit
 constexpr u64 kReduceBusyRate = 4_MiB;   // while a client moves data
 constexpr u32 kStoredLeast = 256;        // the index would need what a shorter chunk saves
 constexpr u32 kSketchedLeast = 2_KiB;    // the sketches of a shorter chunk would need what it saves
@@ -35,21 +35,26 @@ Task<void> Reducer::run(ShardId shard) {
     co_await runtime::sleep_until_round(background_.env.executor(), std::min(kReduceRound, after_));
     background_.forget_past(retry);
     std::vector<SegmentRecord> chosen = co_await choose(shard, retry);
-    for (SegmentBatch& batch :
-         into_batches(background_.state(shard), std::move(chosen), background_.wall())) {
-      if (background_.stopping || background_.any_node_fuller_than(kFullFrom)) break;
-      std::vector<SegmentId> segments;
-      for (const SegmentRecord& record : batch.segments) {
-        retry[record.id] = background_.env.now() + kReduceRetryAfter;
-        segments.push_back(record.id);
-      }
-      const auto permit = co_await permits_.acquire(background_.env.executor());
-      co_await wait_for_turn(batch.live_bytes);
-      look_for_pins(background_.state(shard), batch, background_.wall());
-      const Result<void> done = co_await reduce(shard, std::move(segments), batch.kept).result();
-      if (!runtime::report_outcome("reduce", done, shard)) break;
-    }
+    std::vector<SegmentBatch> batches =
+        into_batches(background_.state(shard), std::move(chosen), background_.wall());
+    co_await work_on_batches(&background_, std::move(batches), background_.budget.recompressions,
+                             std::bind_front(&Reducer::reduce_in_round, this, shard, &retry));
   }
+}
+
+// `retry` belongs to the awaiting run(). Returns false if the round should end.
+Task<bool> Reducer::reduce_in_round(ShardId shard, RetryTimes<SegmentId>* retry, SegmentBatch batch) {
+  if (background_.any_node_fuller_than(kFullFrom)) co_return false;
+  std::vector<SegmentId> segments;
+  for (const SegmentRecord& record : batch.segments) {
+    (*retry)[record.id] = background_.env.now() + kReduceRetryAfter;
+    segments.push_back(record.id);
+  }
+  const auto permit = co_await permits_.acquire(background_.env.executor());
+  co_await wait_for_turn(batch.live_bytes);
+  look_for_pins(background_.state(shard), batch, background_.wall());
+  const Result<void> done = co_await reduce(shard, std::move(segments), batch.kept).result();
+  co_return runtime::report_outcome("reduce", done, shard);
 }
 
 void Reducer::summarize(ShardId shard, StorageSummaryReply& reply) const {
@@ -162,12 +167,11 @@ static void add_batches(const ServerChunks::Domain& domain, std::vector<ChunksIn
 }
 
 Task<Result<std::vector<Reducer::BatchPtr>>> Reducer::find_chunks(std::vector<SegmentId> segments) {
-  const auto replies =
-      co_await cluster::ask_all_shards(background_.env, background_.router, ChunksIn(std::move(segments)));
+  const std::vector<ChunksInReply> replies = co_await find_live_chunks(&background_, std::move(segments));
   std::map<VolumeId, std::vector<ChunksInReply::Row>> by_volume, by_domain;
-  for (const auto& [shard, reply] : replies) {
+  for (const ChunksInReply& reply : replies) {
     if (reply.volumes.size() != reply.rows.size())
-      co_return fail(Errc::corrupt, fmt::format("shard {} does not say whose its chunks are", shard));
+      co_return fail(Errc::corrupt, "a shard does not say whose its chunks are");
     for (std::size_t i = 0; i < reply.rows.size(); ++i)
       if (!reply.rows[i].is_delta && reply.rows[i].location.length >= kStoredLeast)
         by_volume[reply.volumes[i]].push_back(reply.rows[i]);

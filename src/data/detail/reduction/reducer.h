@@ -23,7 +23,7 @@ class Reducer {
         chunks_(chunks),
         after_(after),
         packer_(background),
-        permits_(background.semaphores.get("reduce", 1)) {}
+        permits_(background.semaphores.get("reduce", background.budget.recompressions)) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   void set_after(runtime::Duration after) { after_ = after; }
   // Clients read parts of their chunks, which the shorter forms do not allow. They wait as if they had
@@ -36,6 +36,7 @@ class Reducer {
  private:
   using BatchPtr = std::shared_ptr<ReductionBatch>;
   runtime::Task<std::vector<SegmentRecord>> choose(ShardId shard, const RetryTimes<SegmentId>& retry);
+  runtime::Task<bool> reduce_in_round(ShardId shard, RetryTimes<SegmentId>* retry, SegmentBatch batch);
   bool is_spared(SegmentId segment);
   runtime::Task<void> wait_for_turn(u64 bytes);
   runtime::Task<Result<void>> reduce(ShardId shard, std::vector<SegmentId> segments, KeptAs kept);

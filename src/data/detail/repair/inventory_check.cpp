@@ -9,7 +9,9 @@
 #include "data/detail/background/queues.h"
 #include "data/detail/background/segment_reads.h"
 #include "data/detail/index/promises.h"
+#include "data/detail/index/strip_sums.h"
 #include "data/detail/index/wanted.h"
+#include "data/detail/repair/differences.h"
 #include "data/messages.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
@@ -38,6 +40,12 @@ Task<HolderAnswer> ask_holder(Nodes* nodes, NodeId node, ShardHolds message) {
   HolderAnswer answer{node, std::nullopt};
   if (reply && reply->message.held.size() == count) answer.held = std::move(reply->message.held);
   co_return answer;
+}
+
+// Returns the node if it does not answer. An older release sweeps everything by itself.
+Task<std::optional<NodeId>> ask_to_sweep(Nodes* nodes, NodeId node, SweepStrips message) {
+  const auto reply = co_await nodes->call(node, std::move(message), 10s).result();
+  co_return reply || reply.error().code == Errc::unsupported ? std::nullopt : std::optional(node);
 }
 
 // Of InventoryCheck::review_losses().
@@ -200,10 +208,47 @@ Task<void> InventoryCheck::check_pending() {
 
 // Returns the nodes that answered for the whole table.
 Task<std::set<NodeId>> InventoryCheck::check_table(std::set<NodeId> nodes) {
-  SegmentWalk walk(background_, shard_);
+  const auto leave_out = [&nodes](const std::set<NodeId>& silent) {
+    for (const NodeId node : silent) nodes.erase(node);
+  };
+  // A strip that has come back with its disk makes no difference in the sums.
+  for (SegmentId after{}; losses_.all().upper_bound(after) != losses_.all().end();) {
+    co_await background_.warm(shard_, reads_of_losses(losses_, after));
+    std::vector<SegmentRecord> records;
+    auto at = losses_.all().upper_bound(after);
+    for (std::size_t count = 0; at != losses_.all().end() && count < kSegmentsPerRound; ++at, ++count)
+      if (auto record = load(after = at->first); record && needs_protection(*record))
+        records.push_back(std::move(*record));
+    leave_out(co_await ask_holders(std::move(records), nodes));
+  }
+  const Differences differences = co_await find_differences(&background_, shard_, nodes);
+  leave_out(differences.silent);
+  std::map<NodeId, SweepStrips> sweeps;
+  for (const Differences::Range& range : differences.ranges) {
+    std::set<NodeId> asked;
+    std::ranges::set_intersection(range.nodes, nodes, std::inserter(asked, asked.end()));
+    for (const NodeId node : asked) sweeps[node].ranges.push_back(range.segments);
+    leave_out(co_await check_range(range.segments, std::move(asked)));
+  }
+  std::vector<Task<std::optional<NodeId>>> calls;
+  for (auto& [node, sweep] : sweeps)
+    if (nodes.contains(node) && !CFS_MUTANT(data_differences_not_swept))
+      calls.push_back(ask_to_sweep(&background_.nodes, node, std::move(sweep)));
+  for (const auto silent : co_await runtime::join_all(background_.env.executor(), std::move(calls)))
+    if (silent) nodes.erase(*silent);
+  co_return nodes;
+}
+
+// Returns those of `nodes` that did not answer for all of it.
+Task<std::set<NodeId>> InventoryCheck::check_range(store::SegmentIds segments, std::set<NodeId> nodes) {
+  std::set<NodeId> silent;
+  // A walk of the whole table begins at once.
+  SegmentWalk walk = segments == segments_of(shard_) ? SegmentWalk(background_, shard_)
+                                                     : SegmentWalk(background_, shard_, segments);
   while (!nodes.empty() && co_await walk.next()) {
     std::erase_if(walk.segments, std::not_fn(needs_protection));
-    for (const NodeId node : co_await ask_holders(std::move(walk.segments), nodes)) nodes.erase(node);
+    for (const NodeId node : co_await ask_holders(std::move(walk.segments), nodes))
+      silent.insert(nodes.extract(node));
     while (losses_.all().size() >= kLossesMax + retry_.size() && !background_.stopping) {
       co_await runtime::sleep_until_round(background_.env.executor(), kInventoryRound);
       co_await background_.warm(shard_, reads_of_losses(losses_, reviewed_));
@@ -211,8 +256,8 @@ Task<std::set<NodeId>> InventoryCheck::check_table(std::set<NodeId> nodes) {
       co_await check_pending();
     }
   }
-  if (!walk.saw_all()) nodes.clear();
-  co_return nodes;
+  if (!walk.saw_all()) silent.merge(nodes);
+  co_return silent;
 }
 
 // One page at a time, so that an idle cluster reads the same number of rows at any size.

@@ -39,6 +39,7 @@ class InventoryCheck {
   void review_losses();
   runtime::Task<void> check_pending();
   runtime::Task<std::set<NodeId>> check_table(std::set<NodeId> nodes);
+  runtime::Task<std::set<NodeId>> check_range(store::SegmentIds segments, std::set<NodeId> nodes);
   runtime::Task<void> audit();
   runtime::Task<std::set<NodeId>> ask_holders(std::vector<SegmentRecord> records, std::set<NodeId> nodes);
   std::optional<SegmentRecord> load(SegmentId segment) const;

@@ -20,9 +20,14 @@ static bool is_encrypted_segment(Background& background, SegmentId segment) {
   return state != nullptr && state->get(encrypted_segment_key(segment));
 }
 
-template <class Op>
-Task<Rebuilder::Outcome> Rebuilder::put(ShardTarget target, std::vector<Buffer> shards, Op op,
-                                        std::vector<HeldShard> old) {
+Task<Result<void>> Rebuilder::seal(SealSegments op) {
+  const ShardId shard = shard_of(op.segments.front().id);
+  co_await background_.router.call(shard, std::move(op));
+  co_return Result<void>();
+}
+
+Task<Rebuilder::Outcome> Rebuilder::put(ShardTarget target, std::vector<Buffer> shards,
+                                        Task<Result<void>> commit, std::vector<HeldShard> old) {
   const std::vector<ShardFailure> failures =
       co_await write_shards(background_.env, background_.nodes, target, std::move(shards), kWriteTimeout);
   Outcome outcome = Outcome::overtaken;
@@ -31,7 +36,7 @@ Task<Rebuilder::Outcome> Rebuilder::put(ShardTarget target, std::vector<Buffer> 
               {log::kv("segment", target.segment), log::kv("node", failures.front().node),
                log::kv("error", failures.front().error.to_string())});
   } else {
-    const auto told = co_await background_.router.call(shard_of(target.segment), std::move(op)).result();
+    const auto told = co_await std::move(commit).result();
     // After a time-out, the new shards may be in the table all the same, so leave them to the sweeps of their
     // holders.
     if (told)
@@ -93,7 +98,8 @@ Task<Rebuilder::Outcome> Rebuilder::lay_out(SegmentRecord record, ShardMask lies
   op.segments.push_back({record.id, target.generation, layout, target.nodes, record.length});
   std::vector<HeldShard> old;
   list_shards(record, old);
-  const Outcome outcome = co_await put(std::move(target), std::move(*shards), std::move(op), std::move(old));
+  const Outcome outcome =
+      co_await put(std::move(target), std::move(*shards), seal(std::move(op)), std::move(old));
   if (outcome == Outcome::done) {
     CFS_PROBE(data_laid_out_anew, "a segment that lacked redundancy is encoded anew");
     log::debug("data", "segment laid out anew",
@@ -125,7 +131,8 @@ Task<Result<std::vector<Buffer>>> Rebuilder::make_shards(SegmentPtr record, std:
   co_return shards;
 }
 
-Task<Rebuilder::Outcome> Rebuilder::replace(SegmentRecord record, std::vector<NodeId> nodes, ShardMask lost) {
+Task<Rebuilder::Outcome> Rebuilder::replace(SegmentRecord record, std::vector<NodeId> nodes, ShardMask lost,
+                                            Replacement* job) {
   record.encrypted = is_encrypted_segment(background_, record.id);
   const auto count = nodes.size() - static_cast<std::size_t>(std::ranges::count(nodes, NodeId{}));
   const u64 written = count * codec::StripeLayout::shard_length(record.layout.data_shards, record.length);
@@ -143,7 +150,7 @@ Task<Rebuilder::Outcome> Rebuilder::replace(SegmentRecord record, std::vector<No
   std::vector<HeldShard> old;
   for (std::size_t i = 0; i < target.nodes.size(); ++i)
     if (target.nodes[i] != NodeId{}) old.push_back({record.nodes[i], record.key_of(i)});
-  const Outcome outcome = co_await put(target, std::move(*shards), op, std::move(old));
+  const Outcome outcome = co_await put(target, std::move(*shards), job->commit(op), std::move(old));
   if (outcome == Outcome::done)
     CFS_PROBE(data_shards_replaced, "only some shards of a segment are made anew");
   co_return outcome;

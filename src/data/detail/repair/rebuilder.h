@@ -3,6 +3,7 @@
 #pragma once
 
 #include "data/detail/background/background.h"
+#include "data/detail/repair/replacements.h"
 #include "data/detail/segments/shard_writer.h"
 
 namespace claudefs::data {
@@ -21,17 +22,19 @@ class Rebuilder {
   // Replaces only some shards, in the same layout. `nodes` has the new holder of each replaced shard by its
   // place, and node 0 for each that stays. Shards that are `lost` are made from the others, the rest are
   // copied.
-  runtime::Task<Outcome> replace(SegmentRecord record, std::vector<NodeId> nodes, ShardMask lost);
+  // `job` must outlive the task.
+  runtime::Task<Outcome> replace(SegmentRecord record, std::vector<NodeId> nodes, ShardMask lost,
+                                 Replacement* job);
 
  private:
   runtime::Task<Result<std::vector<Buffer>>> read_checked(SegmentPtr record, ShardMask without);
   runtime::Task<Result<std::vector<Buffer>>> read_all(SegmentPtr record, ShardMask lies);
   runtime::Task<Result<std::vector<Buffer>>> make_shards(SegmentPtr record, std::vector<NodeId> nodes,
                                                          ShardMask lost);
-  // Writes `shards`, then puts them into the table by `op` in place of `old`.
-  template <class Op>
-  runtime::Task<Outcome> put(ShardTarget target, std::vector<Buffer> shards, Op op,
-                             std::vector<HeldShard> old);
+  runtime::Task<Result<void>> seal(SealSegments op);
+  // Writes `shards`, then runs `commit`, which puts them into the table in place of `old`.
+  runtime::Task<Outcome> put(ShardTarget target, std::vector<Buffer> shards,
+                             runtime::Task<Result<void>> commit, std::vector<HeldShard> old);
 
   Background& background_;
 };

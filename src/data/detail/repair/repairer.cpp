@@ -19,7 +19,9 @@ constexpr runtime::Duration kRepairRound = 1500ms;
 constexpr runtime::Duration kRepairRetryAfter = 30s;
 // After that time it chooses again, because other segments may be in more danger.
 constexpr runtime::Duration kWorkTime = 5s;
-constexpr std::size_t kJobsAtOnce = 8;
+constexpr std::size_t kMinJobsPerBatch = 32;
+constexpr std::size_t kJobsNeverDeferred =
+    8;  // of a batch, so that a stream of reports cannot stop all repair
 
 struct Repairer::LedShard {
   LedShard(Repairer& of, ShardId id)
@@ -301,32 +303,41 @@ Task<bool> Repairer::work_off(LedShard& led, std::vector<Job> jobs) {
   std::ranges::sort(jobs, {}, [](const Job& job) { return std::pair(job.spare, job.record.id); });
   const runtime::Instant until = background_.env.now() + kWorkTime;
   bool any = false;
-  for (std::size_t at = 0; at < jobs.size(); at += kJobsAtOnce) {
-    if (background_.stopping || !led.reported.empty() || background_.env.now() > until ||
-        led.returns_seen != background_.watch.returns())
-      break;
+  const std::size_t per_batch = std::max(kMinJobsPerBatch, background_.budget.repairs);
+  for (std::size_t at = 0; at < jobs.size(); at += per_batch) {
+    if (must_choose_again(led) || background_.env.now() > until) break;
+    const auto batch = Replacement::make_batch(background_);
     std::vector<Task<bool>> repairs;
-    const std::size_t end = std::min(jobs.size(), at + kJobsAtOnce);
-    for (std::size_t i = at; i < end; ++i) repairs.push_back(repair(led, jobs[i]));
+    for (std::size_t i = at; i < std::min(jobs.size(), at + per_batch); ++i)
+      repairs.push_back(run_job(led, std::move(jobs[i]), Replacement(batch), i - at >= kJobsNeverDeferred));
     const std::vector<bool> done = co_await runtime::join_all(background_.env.executor(), std::move(repairs));
-    for (std::size_t i = at; i < end; ++i) {
-      led.waiting_bytes -= std::min<u64>(led.waiting_bytes, jobs[i].record.length);
-      any = any || done[i - at];
-      if (!done[i - at]) led.retry[jobs[i].record.id] = background_.env.now() + kRepairRetryAfter;
-    }
+    any = any || std::ranges::count(done, true) != 0;
   }
   co_return any;
 }
 
+bool Repairer::must_choose_again(const LedShard& led) const {
+  return background_.stopping || !led.reported.empty() || led.returns_seen != background_.watch.returns();
+}
+
+Task<bool> Repairer::run_job(LedShard& led, Job job, Replacement replacement, bool may_yield) {
+  Replacement own = std::move(replacement);  // a parameter would last until the whole batch has ended
+  co_await own.acquire(permits_);
+  if (may_yield && must_choose_again(led)) co_return false;
+  const bool is_done = co_await repair(led, job, &own);
+  led.waiting_bytes -= std::min<u64>(led.waiting_bytes, job.record.length);
+  if (!is_done) led.retry[job.record.id] = background_.env.now() + kRepairRetryAfter;
+  co_return is_done;
+}
+
 // Returns true if the segment was repaired, here or by somebody else.
-Task<bool> Repairer::repair(LedShard& led, Job job) {
+Task<bool> Repairer::repair(LedShard& led, Job job, Replacement* replacement) {
   using Outcome = Rebuilder::Outcome;
-  const auto permit = co_await permits_.acquire(background_.env.executor());
   const SegmentRecord& record = job.record;
   Nodes& nodes = background_.nodes;
   Outcome outcome = Outcome::failed;
   if (std::optional<std::vector<NodeId>> holders = Policy(background_).new_holders(job))
-    outcome = co_await rebuilder_.replace(record, std::move(*holders), job.missing);
+    outcome = co_await rebuilder_.replace(record, std::move(*holders), job.missing, replacement);
   const bool replaced_some = outcome != Outcome::failed;
   if (outcome == Outcome::failed) {
     const std::vector<NodeId> candidates = nodes.writable();

@@ -17,7 +17,7 @@ class Repairer {
   Repairer(Background& background, Rebuilder& rebuilder)
       : background_(background),
         rebuilder_(rebuilder),
-        permits_(background.semaphores.get("repair", kAtOnce)) {}
+        permits_(background.semaphores.get("repair", background.budget.repairs)) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   // A read found this copy lost or wrong: looks at its segment now. Returns false if nothing refers to the
   // copy.
@@ -26,9 +26,8 @@ class Repairer {
   void summarize(ShardId shard, const StorageSummary& op, StorageSummaryReply& reply);
 
  private:
-  static constexpr std::size_t kAtOnce = 8;  // segments; while one is read another is written
-  struct LedShard;                           // state of a shard that this node leads; lives in run()'s frame
-  class Policy;                              // what repair can achieve with the nodes that are up
+  struct LedShard;  // state of a shard that this node leads; lives in run()'s frame
+  class Policy;     // what repair can achieve with the nodes that are up
   struct Job {
     SegmentRecord record;
     Redundancy wanted;
@@ -44,7 +43,9 @@ class Repairer {
                std::vector<Job>& jobs) const;
   runtime::Task<void> look_at_reported(LedShard& led);
   runtime::Task<bool> work_off(LedShard& led, std::vector<Job> jobs);
-  runtime::Task<bool> repair(LedShard& led, Job job);
+  bool must_choose_again(const LedShard& led) const;
+  runtime::Task<bool> run_job(LedShard& led, Job job, Replacement replacement, bool may_yield);
+  runtime::Task<bool> repair(LedShard& led, Job job, Replacement* replacement);
 
   Background& background_;
   Rebuilder& rebuilder_;

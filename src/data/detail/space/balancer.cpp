@@ -20,8 +20,8 @@ using runtime::Task;
 constexpr runtime::Duration kBalanceRound = 3s;
 constexpr runtime::Duration kBalanceTime = 10s;  // then it plans anew
 constexpr u64 kSettled = 30'000;                 // milliseconds; much of what is new is deleted soon
-constexpr std::size_t kMovesAtOnce = 8;
-constexpr std::size_t kMovesMost = 1024;  // in one round
+constexpr std::size_t kMovesPerPermit = 4;       // in one batch
+constexpr std::size_t kMovesMost = 1024;         // in one round
 
 Task<void> Balancer::run(ShardId shard) {
   led_.insert_or_assign(shard, LedShard(background_.env));
@@ -31,8 +31,9 @@ Task<void> Balancer::run(ShardId shard) {
     const runtime::Instant until = background_.env.now() + kBalanceTime;
     for (std::size_t at = 0; at < moves.size() && background_.env.now() < until && !background_.stopping;) {
       std::vector<Task<bool>> batch;
-      while (at < moves.size() && batch.size() < kMovesAtOnce)
-        batch.push_back(perform(shard, std::move(moves[at++])));
+      const auto commits = Replacement::make_batch(background_);
+      while (at < moves.size() && batch.size() < kMovesPerPermit * background_.budget.moves)
+        batch.push_back(perform(shard, std::move(moves[at++]), Replacement(commits)));
       co_await runtime::join_all(background_.env.executor(), std::move(batch));
     }
   }
@@ -157,11 +158,12 @@ void Balancer::choose_from(const std::vector<SegmentRecord>& records, const Move
   }
 }
 
-Task<bool> Balancer::perform(ShardId shard, Move move) {
-  const auto permit = co_await permits_.acquire(background_.env.executor());
+Task<bool> Balancer::perform(ShardId shard, Move move, Replacement replacement) {
+  Replacement own = std::move(replacement);  // a parameter would last until the whole batch has ended
+  co_await own.acquire(permits_);
   std::vector<NodeId> nodes(move.record.nodes.size());
   nodes[move.index] = move.to;
-  const Rebuilder::Outcome outcome = co_await rebuilder_.replace(move.record, std::move(nodes), 0);
+  const Rebuilder::Outcome outcome = co_await rebuilder_.replace(move.record, std::move(nodes), 0, &own);
   if (outcome != Rebuilder::Outcome::done) co_return false;
   CFS_PROBE(data_shard_moved, "a shard moves to an emptier node");
   LedShard& led = led_.at(shard);

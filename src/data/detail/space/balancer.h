@@ -15,7 +15,7 @@ class Balancer {
       : background_(background),
         rebuilder_(rebuilder),
         tolerance_(tolerance),
-        permits_(background.semaphores.get("balance", 2)) {}
+        permits_(background.semaphores.get("balance", background.budget.moves)) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   // Adds what it knows about a shard that this node leads.
   void summarize(ShardId shard, StorageSummaryReply& reply);
@@ -40,7 +40,7 @@ class Balancer {
                                 const MoveTargets& targets, BalancePlan& part, std::vector<Move>& out);
   void choose_from(const std::vector<SegmentRecord>& records, const MoveTargets& targets, BalancePlan& part,
                    std::vector<Move>& out);
-  runtime::Task<bool> perform(ShardId shard, Move move);
+  runtime::Task<bool> perform(ShardId shard, Move move, Replacement replacement);
 
   Background& background_;
   Rebuilder& rebuilder_;

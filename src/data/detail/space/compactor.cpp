@@ -5,7 +5,6 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
-#include "cluster/ask_shards.h"
 #include "codec/chunk_proof.h"
 #include "data/detail/tier/cold_store.h"
 #include "runtime/compute.h"
@@ -50,22 +49,24 @@ Task<void> Compactor::run(ShardId shard) {
     co_await runtime::sleep_until_round(background_.env.executor(), kCompactRound);
     background_.forget_past(retry);
     std::vector<SegmentRecord> chosen = co_await choose(shard, retry);
-    for (SegmentBatch& batch :
-         into_batches(background_.state(shard), std::move(chosen), background_.wall())) {
-      if (background_.stopping) break;
-      if (co_await waits_for_uploads(&background_, shard, batch.kept)) continue;
-      // Wait even if it succeeds: until the moved bytes are counted, the segment looks as before.
-      for (const SegmentRecord& record : batch.segments)
-        retry[record.id] = background_.env.now() + kRetryAfter;
-      const Result<u64> moved = co_await rewrite(shard, std::move(batch)).result();
-      if (!runtime::report_outcome("compact", moved, shard)) {
-        if (moved.error().code == Errc::corrupt) continue;
-        break;
-      }
-      moved_of_[shard] += *moved;
-      moved_ += *moved;
-    }
+    std::vector<SegmentBatch> batches =
+        into_batches(background_.state(shard), std::move(chosen), background_.wall());
+    co_await work_on_batches(&background_, std::move(batches), background_.budget.compactions,
+                             std::bind_front(&Compactor::compact_in_round, this, shard, &retry));
   }
+}
+
+// `retry` belongs to the awaiting run(). Returns false if the round should end.
+Task<bool> Compactor::compact_in_round(ShardId shard, RetryTimes<SegmentId>* retry, SegmentBatch batch) {
+  if (co_await waits_for_uploads(&background_, shard, batch.kept)) co_return true;
+  // Wait even if it succeeds: until the moved bytes are counted, the segment looks as before.
+  for (const SegmentRecord& record : batch.segments)
+    (*retry)[record.id] = background_.env.now() + kRetryAfter;
+  const Result<u64> moved = co_await rewrite(shard, std::move(batch)).result();
+  if (!runtime::report_outcome("compact", moved, shard)) co_return moved.error().code == Errc::corrupt;
+  moved_of_[shard] += *moved;
+  moved_ += *moved;
+  co_return true;
 }
 
 Task<Result<u64>> Compactor::rewrite(ShardId shard, SegmentBatch batch) {
@@ -169,10 +170,10 @@ Task<Result<u64>> Compactor::compact(SegmentBatch batch) {
 
 // `moving` and `segments` belong to the awaiting compact().
 Task<Result<void>> Compactor::find_chunks(Moving& moving, const std::vector<SegmentRecord>& segments) {
-  ChunksIn ask;
-  for (const SegmentRecord& record : segments) ask.segments.push_back(record.id);
-  const auto replies = co_await cluster::ask_all_shards(background_.env, background_.router, std::move(ask));
-  for (const auto& [shard, reply] : replies)
+  std::vector<SegmentId> ids;
+  for (const SegmentRecord& record : segments) ids.push_back(record.id);
+  const std::vector<ChunksInReply> replies = co_await find_live_chunks(&background_, std::move(ids));
+  for (const ChunksInReply& reply : replies)
     for (std::size_t i = 0; i < reply.rows.size(); ++i) {
       const ChunksInReply::Row& row = reply.rows[i];
       const VolumeId volume = i < reply.volumes.size() ? reply.volumes[i] : VolumeId{};

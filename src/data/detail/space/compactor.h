@@ -35,7 +35,7 @@ class Compactor {
         domains_(domains),
         epochs_(background.env, background.router, {}),
         packer_(background),
-        permits_(background.semaphores.get("compact", 1)) {}
+        permits_(background.semaphores.get("compact", background.budget.compactions)) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   // Waits for its turn, and moves the live chunks, under the present key epoch. Returns their bytes.
   runtime::Task<Result<u64>> rewrite(ShardId shard, SegmentBatch batch);
@@ -51,6 +51,7 @@ class Compactor {
   runtime::Task<std::vector<SegmentRecord>> choose_in(const SegmentQueues& queues, SegmentQueue queue,
                                                       Garbage garbage, CompactionPolicy policy,
                                                       const RetryTimes<SegmentId>& retry);
+  runtime::Task<bool> compact_in_round(ShardId shard, RetryTimes<SegmentId>* retry, SegmentBatch batch);
   runtime::Task<Result<u64>> compact(SegmentBatch batch);
   runtime::Task<Result<void>> find_chunks(Moving& moving, const std::vector<SegmentRecord>& segments);
   runtime::Task<Result<void>> read_chunks(Moving& moving, SegmentPtr record);
