@@ -2,6 +2,7 @@
 #include "store/detail/strip_index.h"
 
 #include <random>
+#include <ranges>
 
 #include "base/tests/noise.h"
 #include "sim/run.h"
