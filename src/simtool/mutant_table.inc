@@ -487,6 +487,7 @@
 {"raft_votes_for_older_logs", "raft: a vote does not compare the logs"},
 {"raft_votes_twice", "raft: a vote is given again in the same term"},
 {"raft_waits_for_any_amnesiac", "raft: two of five voters with new logs wait for each other for ever"},
+{"raise_outlasts_truncation", "fuse: a delayed notification restores the size from before a truncation"},
 {"range_leases_ignored_by_reads", "meta: a read misses buffered ranges"},
 {"range_leases_not_reclaimed", "meta: a new leader forgets range leases"},
 {"range_leases_overlap", "meta: two clients buffer writes to the same bytes"},

@@ -360,6 +360,7 @@ constexpr UnitTest kUnitTests[] = {
     {"read_ends_at_old_size", "test_client", "LeasesTest.a_read_does_not_end_before_*", true},
     {"client_relies_on_size_reply", "test_access_fuse", "SharedFileTest.*", true},
     {"client_trusts_zeroed_gap", "test_access_fuse", "Kernels/Interleavings.AnAppendAtAnOldEnd*", true},
+    {"raise_outlasts_truncation", "test_access_fuse", "SharedFileTest.*", true},
     {"reply_overtakes_append", "test_access_fuse", "SharedFileTest.*", true},
     {"client_trusts_append_offset", "test_access_fuse", "SharedFileTest.*", true},
     {"client_trusts_unleased_pages", "test_access_fuse", "Kernels/Interleavings.AWriteBehindTheKernelsSize*",

@@ -114,7 +114,16 @@ Task<void> Session::raise_size(InodeId inode, u64 size) {
   CFS_CHECK(size != 0);
   const fuse_notify_store_out out{.nodeid = context_.node_of(inode), .offset = size - 1, .size = 1};
   std::vector<Buffer> body{bytes_of(out), Buffer::unreadable_byte()};
+  pending_raises_[inode] = body.front();
   co_await notify_pages(out.nodeid, notice(FUSE_NOTIFY_STORE, std::move(body)));
+  pending_raises_.erase(inode);
+}
+
+// The notice waits for a thread. Linux refuses it if its length is wrong, and a change of one byte cannot
+// tear.
+void Session::withdraw_raise(InodeId inode) {
+  if (const auto raise = pending_raises_.find(inode); raise != pending_raises_.end())
+    raise->second.data()[offsetof(fuse_notify_store_out, size)] = std::byte{2};
 }
 
 Task<void> Session::drop_name(Place place, u32 flags) {

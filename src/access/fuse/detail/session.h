@@ -34,6 +34,7 @@ class Session final : public FuseSession, public Notifier, public client::LoanUs
   void invalidate_attributes(InodeId inode) override;
   Task<void> invalidate_pages(InodeId inode, u64 offset, u64 length) override;
   Task<void> raise_size(InodeId inode, u64 size) override;
+  void withdraw_raise(InodeId inode) override;
   Task<void> invalidate_name(InodeId parent, std::string name) override;
   Task<void> catch_up() override;
   Task<void> invalidate_all_attributes() override;  // recovery.cpp
@@ -119,7 +120,8 @@ class Session final : public FuseSession, public Notifier, public client::LoanUs
     std::shared_ptr<runtime::Event> done;
   };
   std::map<InodeId, Unhooking> unhooking_;
-  std::multiset<u64> page_notifications_;  // by node; they may be waiting for a locked page
+  std::multiset<u64> page_notifications_;     // by node; they may be waiting for a locked page
+  std::map<InodeId, Buffer> pending_raises_;  // their fuse_notify_store_out
   SessionStats stats_;
   MountLocks locks_{{env_, *device_, spread_, context_.options, stats_,
                      [this] { return !ended_ && !paused_ && !is_recovering_; },

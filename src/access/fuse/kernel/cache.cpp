@@ -167,6 +167,9 @@ runtime::Duration KernelCache::give_attributes(const client::Inode& inode) {
 void KernelCache::give_size(InodeId inode, u64 size, SizeReply reply) {
   fs_.lending().note_size(inode, size);
   if (client::is_in_snapshot(inode)) return;
+  // A truncation cannot wait for a raise, which may wait for a page whose writeback the truncation blocks.
+  if (row(inode).is_updating && size < row(inode).size.target() && !CFS_MUTANT(raise_outlasts_truncation))
+    notifier_.withdraw_raise(inode);
   row(inode).size.on_reply(size, reply, client_.is_size_leased(inode, size));
   record(inode, RecordFloor::always);
 }
@@ -241,10 +244,13 @@ Task<void> KernelCache::update_locked(InodeId inode) {
     co_await invalidate_range(inode, pages_of({old_size, PageOrigins::kAll.length - old_size}));
   else if (raises)
     void_replies(inode);  // they could lower the size again
-  if (raises && known.size.target() != 0) {
+  // If the target falls meanwhile, the raise may have been withdrawn, or have come too late.
+  for (u64 sent = 0; raises && known.size.target() != 0 && known.size.target() != sent;) {
     CFS_PROBE(client_extends_kernel_size,
               "the mount raises the kernel's size of a file that another has grown");
-    co_await notifier_.raise_size(inode, known.size.target());
+    sent = known.size.target();
+    co_await notifier_.raise_size(inode, sent);
+    known.size.on_raise(sent);
     ++known.voidings;
   }
   known.size.end_update(raises);

@@ -85,8 +85,8 @@ class KernelSize {
     if (state_ == State::unknown && is_leased && !may_revert_) state_ = State::raising;
   }
   u64 target() const { return target_; }  // a truncation during the update lowers it
+  void on_raise(u64 size) { maximum_ = std::max(maximum_, size); }
   void end_update(bool has_raised) {
-    if (has_raised) maximum_ = std::max(maximum_, target_);
     if (has_raised) on_reached(target_);
     if (has_raised && !may_revert_ && !may_undo_update_) minimum_ = std::max(minimum_, target_);
     if (state_ == State::raising) state_ = State::current;

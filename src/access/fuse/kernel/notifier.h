@@ -22,6 +22,8 @@ class Notifier {
   virtual runtime::Task<void> invalidate_pages(InodeId inode, u64 offset, u64 length) = 0;
   // Raises the file's size if it is smaller, and changes no page. It may wait for the last one.
   virtual runtime::Task<void> raise_size(InodeId inode, u64 size) = 0;
+  // A raise_size() that the kernel has not read yet then has no effect. It still has to be awaited.
+  virtual void withdraw_raise(InodeId) {}
   // It waits for the directory's lock.
   virtual runtime::Task<void> invalidate_name(InodeId parent, std::string name) = 0;
   // Where several reactors reply, a notification waits for their replies, and later replies wait for it. This

@@ -74,9 +74,13 @@ class FakeDevice : public runtime::PacketDevice, public runtime::PausableDevice 
     co_return packet.size();
   }
   runtime::Task<Result<void>> write(std::vector<Buffer> pieces) override {
-    std::string whole;
-    for (const Buffer& piece : pieces)
-      whole += piece.data() == Buffer::unreadable_byte().data() ? "?" : piece.text();
+    const auto copy_in = [&pieces] {
+      std::string text;
+      for (const Buffer& piece : pieces)
+        text += piece.data() == Buffer::unreadable_byte().data() ? "?" : piece.text();
+      return text;
+    };
+    const std::string whole = copy_in();
     fuse_out_header header{};
     CFS_CHECK(whole.size() >= sizeof(header));
     std::memcpy(&header, whole.data(), sizeof(header));
@@ -97,7 +101,10 @@ class FakeDevice : public runtime::PacketDevice, public runtime::PausableDevice 
         co_return fail(Errc::not_found);
       }
       if (wire_.notice_takes.count() != 0) co_await wire_.executor.sleep(wire_.notice_takes);
-      const Answer notice{header.error, whole.substr(sizeof(header))};
+      const Answer notice{header.error, copy_in().substr(sizeof(header))};
+      if (notice.error == int{FUSE_NOTIFY_STORE} &&
+          notice.body.size() != sizeof(fuse_notify_store_out) + notice.as<fuse_notify_store_out>().size)
+        co_return fail(Errc::invalid_argument);
       const bool of_pages =
           notice.error == int{FUSE_NOTIFY_INVAL_INODE} && notice.as<fuse_notify_inval_inode_out>().off >= 0;
       while (of_pages && wire_.page_is_locked && !wire_.closed)

@@ -112,7 +112,7 @@ TEST_F(FuseRecoveryTest, AMappingsStoresAreMergedAfterCrashes) {
   ASSERT_EQ(ask(FUSE_FSYNC, file.node, bytes_of(fuse_fsync_in{.fh = file.handle})).error, 0);
   ASSERT_EQ(ask(FUSE_GETATTR, file.node, bytes_of(fuse_getattr_in{})).error, 0);
   ASSERT_EQ(read(file, 0, 4096).body, "one two");
-  wire_.notice_takes = 1h;  // the page stays, as if its writeback were waiting
+  wire_.page_is_locked = true;  // the page stays, as if its writeback were waiting
   const fuse_write_in direct{.fh = file.handle, .size = 3, .write_flags = FUSE_WRITE_LOCKOWNER};
   const u64 written = post(FUSE_WRITE, file.node, bytes_of(direct) + "ONE");
   ASSERT_FALSE(answered(written, 100ms));
@@ -120,7 +120,7 @@ TEST_F(FuseRecoveryTest, AMappingsStoresAreMergedAfterCrashes) {
   crash();
   world_.run_for(100ms);
   crash();
-  wire_.notice_takes = {};
+  wire_.page_is_locked = false;
   const fuse_write_in page{.fh = file.handle, .size = 7, .write_flags = FUSE_WRITE_CACHE};
   ASSERT_EQ(ask(FUSE_WRITE, file.node, bytes_of(page) + "one TWO").error, 0);
   EXPECT_EQ(ask(FUSE_FSYNC, file.node, bytes_of(fuse_fsync_in{.fh = file.handle})).error, 0);

@@ -59,6 +59,23 @@ TEST_F(SharedFileTest, ALockSetsTheSize) {
   expect_size_notices();
 }
 
+TEST_F(SharedFileTest, ADelayedNotificationDoesNotUndoATruncation) {
+  grow_past_kernel();
+  wire_.notice_takes = 1s;
+  const u64 stat = post(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{}));
+  ASSERT_TRUE(world_.run_until([&] { return has_invalidated_pages(); }, 10s));
+  ASSERT_FALSE(answered(stat, 100ms));
+  ASSERT_EQ(ask(FUSE_SETATTR, file_.node, bytes_of(fuse_setattr_in{.valid = FATTR_SIZE, .size = 2})).error,
+            0);
+  wire_.notices.clear();
+  ASSERT_TRUE(answered(stat, 10s));
+  std::vector<u64> sizes;
+  for (const Answer& notice : wire_.notices)
+    if (notice.error == int{FUSE_NOTIFY_STORE})
+      sizes.push_back(notice.as<fuse_notify_store_out>().offset + 1);
+  EXPECT_EQ(sizes, std::vector<u64>{2});
+}
+
 // It holds the directory's lock, so nobody could delete a file to make room for the write that has the page.
 TEST_F(SharedFileTest, ALookupDoesNotWaitForALockedPage) {
   wire_.page_is_locked = true;
