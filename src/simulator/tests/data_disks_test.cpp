@@ -132,10 +132,15 @@ struct Inventory : ServersWithDisks {
 };
 
 #ifdef CLAUDEFS_MUTANTS
-TEST_F(Inventory, a_restart_that_missed_nothing_lists_no_strip) {
-  const u64 before = hits_of("data_sums_differ") + hits_of("data_table_listed");
-  restart();
-  EXPECT_EQ(hits_of("data_sums_differ") + hits_of("data_table_listed"), before);
+TEST_F(Inventory, an_election_lists_no_strip_and_a_restart_no_table) {
+  const u64 ranges = hits_of("data_sums_differ"), tables = hits_of("data_table_listed");
+  for (const auto& each : stage.cluster.servers()) {
+    each->machine->pause(20s);
+    stage.cluster.world().run_for(2min);
+  }
+  EXPECT_EQ(hits_of("data_sums_differ"), ranges);
+  restart();  // its crash may undo a deletion, so a range may differ
+  EXPECT_EQ(hits_of("data_table_listed"), tables);
 }
 #endif
 
