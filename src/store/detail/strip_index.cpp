@@ -71,7 +71,15 @@ std::optional<Row> StripIndex::load(const std::string& key) const {
 StripIndex::StripIndex(Kv& kv, const DeviceId& device)
     : kv_(kv), prefix_(index_prefix(device)), shared_(std::make_shared<SharedStrips>(kv, device)) {
   totals_ = load<Totals>(prefix_ + kTotals).value_or(Totals{.is_summarized = true});
-  if (totals_.is_summarized) shared_->mark_summarized();
+  if (!totals_.is_summarized) return;
+  const std::unique_ptr<KvIterator> row = kv_.iterate();
+  for (const char table : {kRangeSums, kGroupSums}) {
+    for (row->seek(prefix_ + table, end_of_prefix(prefix_ + table)); row->valid(); row->next())
+      if (const auto sum = wire::decode<StripSum>(as_bytes(row->value())); succeeded(sum))
+        sums_.emplace(row->key().substr(prefix_.size()), *sum);
+    (void)succeeded(row->status());
+  }
+  shared_->mark_summarized();
 }
 
 std::optional<Strip> StripIndex::find(const ShardKey& key) const {
@@ -130,30 +138,32 @@ bool StripIndex::sums_match(u32 first_unit, u32 end_unit, const std::vector<Piec
     return false;
   StripSum rest;
   for (const Piece& piece : pieces) rest.add(sum_of(piece));
-  const std::string table = prefix_ + kGroupSums;
-  const std::unique_ptr<KvIterator> row = kv_.iterate();
-  for (row->seek(table + ordered(first_unit), table + ordered(end_unit)); row->valid(); row->next())
-    if (const auto sum = wire::decode<StripSum>(as_bytes(row->value())); succeeded(sum)) rest.add(*sum, -1);
-  return succeeded(row->status()) && rest == StripSum();
+  const std::string end = kGroupSums + ordered(end_unit);
+  for (auto at = sums_.lower_bound(kGroupSums + ordered(first_unit)); at != sums_.end() && at->first < end;
+       ++at)
+    rest.add(at->second, -1);
+  return status_ && rest == StripSum();
 }
 
 void StripIndex::add_to(Sums& sums, const Strip& strip, i64 factor) const {
   const ShardKey& key = strip.info.key;
   const SegmentId range = range_around(key.segment, RangeBits::wide).first;
   if (factor > 0 || !CFS_MUTANT(store_sums_miss_removal))
-    sums[prefix_ + kRangeSums + ordered(range.value)].add(store::sum_of(key), factor);
+    sums[kRangeSums + ordered(range.value)].add(store::sum_of(key), factor);
   for (const Piece& piece : strip.pieces())
-    sums[prefix_ + kGroupSums + ordered(piece.start / kUnitsPerGroup * kUnitsPerGroup)].add(sum_of(piece),
-                                                                                            factor);
+    sums[kGroupSums + ordered(piece.start / kUnitsPerGroup * kUnitsPerGroup)].add(sum_of(piece), factor);
 }
 
-void StripIndex::add_to(KvBatch& batch, Sums sums) const {
-  for (auto& [row, sum] : sums) {
-    sum.add(load<StripSum>(row).value_or(StripSum()));
-    if (sum == StripSum())
-      batch.remove(row);
-    else
-      batch.put(row, wire::encode_text(sum));
+void StripIndex::add_to(KvBatch& batch, const Sums& sums) {
+  for (const auto& [row, change] : sums) {
+    StripSum& sum = sums_[row];
+    sum.add(change);
+    if (sum != StripSum()) {
+      batch.put(prefix_ + row, wire::encode_text(sum));
+    } else {
+      batch.remove(prefix_ + row);
+      sums_.erase(row);
+    }
   }
 }
 
@@ -186,7 +196,7 @@ runtime::Task<void> StripIndex::summarize_next(runtime::Env& env) {
   if (!succeeded(row->status())) co_return;
   totals_.is_summarized = !row->valid();
   row.reset();
-  add_to(batch, std::move(sums));
+  add_to(batch, sums);
   commit(std::move(batch));
   if (totals_.is_summarized && status_) shared_->mark_summarized();
 }
@@ -223,7 +233,7 @@ std::optional<Strip> StripIndex::replace(const ShardKey& key, const Strip* strip
     Sums sums;
     if (old) add_to(sums, *old, -1);
     if (strip != nullptr) add_to(sums, *strip, 1);
-    add_to(batch, std::move(sums));
+    add_to(batch, sums);
   }
   commit(std::move(batch));
   if (old) shared_->outdate(key);

@@ -45,7 +45,7 @@ class StripIndex {
   std::vector<ShardInfo> list(std::optional<ShardKey> after, std::size_t count) const;
   std::vector<ShardInfo> list_directory(u8 directory, std::optional<ShardKey> after, std::size_t count) const;
   std::vector<Piece> pieces(u32 first_unit, u32 end_unit) const;  // that start in this range
-  // True only if pieces() would return these. It reads one row for each group.
+  // True only if pieces() would return these. It reads no row.
   bool sums_match(u32 first_unit, u32 end_unit, const std::vector<Piece>& pieces) const;
   // One step towards Totals::is_summarized. Changes may go on between the steps.
   runtime::Task<void> summarize_next(runtime::Env& env);
@@ -57,9 +57,9 @@ class StripIndex {
   void set_device_bytes(u64 bytes);
 
  private:
-  using Sums = std::map<std::string, StripSum>;  // to add to these rows
+  using Sums = std::map<std::string, StripSum>;  // by row, without the prefix
   void add_to(Sums& sums, const Strip& strip, i64 factor) const;
-  void add_to(KvBatch& batch, Sums sums) const;
+  void add_to(KvBatch& batch, const Sums& sums);
   std::string disk_row(const ShardKey& key) const;
   std::optional<Strip> replace(const ShardKey& key, const Strip* strip);
   std::vector<std::pair<std::string, std::string>> rows_of(const Strip& strip) const;
@@ -75,6 +75,7 @@ class StripIndex {
   std::string prefix_;
   const std::shared_ptr<SharedStrips> shared_;
   Totals totals_;
+  Sums sums_;  // all stored ones, so that no change waits for a read
   std::optional<ShardKey> summarized_through_;
   mutable Result<void> status_;
 };
