@@ -22,9 +22,11 @@ Result<meta::Nothing> apply_segment_delta(meta::ApplyContext& context, const Seg
   }
   record->live_bytes += op.live_bytes;
   if (op.live_bytes > 0) {
+    // A hint must begin with the first chunk.
+    if (op.from && (!record->ever_live || context.get(index_shards_key(op.segment))))
+      note_index_shard(context, op.segment, *op.from);
     record->ever_live = true;
     record->indexed_bytes += op.live_bytes;
-    if (op.from) note_index_shard(context, op.segment, *op.from);
   }
   if (record->live_bytes < 0) {
     log::error("data", "a segment lost more bytes than were live in it",

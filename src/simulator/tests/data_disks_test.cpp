@@ -144,6 +144,17 @@ TEST_F(Inventory, an_election_lists_no_strip_and_a_restart_no_table) {
 }
 #endif
 
+TEST_F(Inventory, a_removal_that_meets_a_write_leaves_no_strip) {
+  store::ShardStore& strips = server().node->shards();
+  const store::ShardKey key{SegmentId{1'000'000}, 0, 1};
+  std::vector<runtime::Task<Result<void>>> both;
+  both.push_back(strips.write(key, std::vector(1, Buffer::copy_of(std::string(5000, 'x')))));
+  both.push_back(strips.remove(key));
+  ASSERT_TRUE(sim::run(stage.cluster.world(), *server().machine,
+                       runtime::join_all(server().machine->executor(), std::move(both))));
+  EXPECT_FALSE(strips.contains(key));
+}
+
 // The node's count of strips is right, so only the hashes differ.
 TEST_F(Inventory, a_restart_finds_a_lost_and_a_surplus_strip) {
   const std::size_t held = server().node->shards().list().size();

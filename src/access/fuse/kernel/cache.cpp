@@ -308,7 +308,11 @@ Task<void> KernelCache::after_lock(InodeId inode, client::HandleId handle) {
 void KernelCache::after_release(InodeId inode) {
   KernelInode* const known = find(inode);
   if (known == nullptr || !known->written) return;
-  if (const auto file = client_.open_file(inode); !file || file->writers == 0) known->written = nullptr;
+  if (const auto file = client_.open_file(inode); file && file->writers != 0) return;
+  // An invalidation may keep it beyond the next open, whose records must not mix with these.
+  known->written->log = {};
+  known->written->record = {};
+  known->written = nullptr;
 }
 
 void KernelCache::note_hidden_change(InodeId inode) {

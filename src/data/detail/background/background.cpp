@@ -63,22 +63,40 @@ bool Background::any_node_fuller_than(u64 percent) const {
   });
 }
 
+// Returns the number of ranges that it has read to their end.
+static std::size_t load_ranges(const meta::ReadContext& state, const std::vector<store::SegmentIds>& ranges,
+                               SegmentId after, std::size_t count, std::vector<SegmentRecord>& out) {
+  out.clear();
+  std::size_t done = 0;
+  for (const auto& [first, last] : ranges) {
+    if (first > after) after = SegmentId{first.value - 1};
+    std::ranges::move(load_segments(state, after, count - out.size(), last), std::back_inserter(out));
+    if (out.size() == count) break;
+    ++done;
+  }
+  return done;
+}
+
 runtime::Task<bool> SegmentWalk::next() {
-  if (saw_all_) co_return false;
-  if (last_ != SegmentId{}) {
+  if (saw_all()) co_return false;
+  const bool is_first = last_ == SegmentId{} && ranges_done_ == 0;
+  if (!is_first) {
     runtime::Instant& turn = background_.last_walk_step;
     turn = std::max(turn, background_.env.now()) + kBetweenSteps;
     co_await background_.env.executor().sleep_until(turn);
   }
   const meta::ReadContext* state = background_.state(shard_);
   if (state == nullptr || background_.stopping) co_return false;
-  const std::size_t count = last_ == SegmentId{} ? kSegmentsInFirstStep : kSegmentsAStep;
-  meta::ShardMachine::Reads step = [last = last_, count, end = end_](const meta::ReadContext& rows) {
-    (void)load_segments(rows, last, count, end);
+  const std::size_t count = is_first ? kSegmentsInFirstStep : kSegmentsAStep;
+  const std::span part =
+      std::span(ranges_).subspan(ranges_done_, std::min(count, ranges_.size() - ranges_done_));
+  const std::vector ranges(part.begin(), part.end());
+  meta::ShardMachine::Reads step = [ranges, last = last_, count](const meta::ReadContext& rows) {
+    std::vector<SegmentRecord> unused;
+    (void)load_ranges(rows, ranges, last, count, unused);
   };
   co_await background_.warm(shard_, std::move(step));
-  segments = load_segments(*state, last_, count, end_);
-  saw_all_ = segments.size() < count;
+  ranges_done_ += load_ranges(*state, ranges, last_, count, segments);
   if (!segments.empty()) last_ = segments.back().id;
   co_return true;
 }

@@ -93,24 +93,23 @@ struct Background {
 //   if (!walk.saw_all()) co_return;
 class SegmentWalk {
  public:
-  SegmentWalk(Background& background, ShardId shard) : background_(background), shard_(shard) {}
-  SegmentWalk(Background& background, ShardId shard, store::SegmentIds only)
-      : background_(background),
-        shard_(shard),
-        last_{std::max<u64>(only.first.value, 1) - 1},
-        end_(only.last) {}
+  static constexpr store::SegmentIds kAll{SegmentId{}, SegmentId{~u64{0}}};
+  // `ranges` ascend, and do not overlap.
+  SegmentWalk(Background& background, ShardId shard, std::vector<store::SegmentIds> ranges = {kAll})
+      : background_(background), shard_(shard), ranges_(std::move(ranges)) {}
   // Waits a little between two steps. Returns false at the end of the table, or earlier if this node stops or
   // does not have the shard any more.
   runtime::Task<bool> next();
-  bool saw_all() const { return saw_all_; }
+  bool saw_all() const { return ranges_done_ == ranges_.size(); }
 
   std::vector<SegmentRecord> segments;  // of this step, both sealed and open; the caller may take them
 
  private:
   Background& background_;
   const ShardId shard_;
-  SegmentId last_{}, end_{~u64{0}};
-  bool saw_all_ = false;
+  std::vector<store::SegmentIds> ranges_;
+  std::size_t ranges_done_ = 0;
+  SegmentId last_{};
 };
 
 }  // namespace claudefs::data

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 
 #include <fmt/format.h>
 
@@ -28,6 +29,19 @@ class UnderWay {
  private:
   std::shared_ptr<u64> sum_;
   u64 bytes_;
+};
+
+class Writing {
+ public:
+  using Keys = std::multiset<ShardKey>;
+  Writing(std::shared_ptr<Keys> keys, ShardKey key) : keys_(std::move(keys)), at_(keys_->insert(key)) {}
+  Writing(const Writing&) = delete;
+  Writing& operator=(const Writing&) = delete;
+  ~Writing() { keys_->erase(at_); }
+
+ private:
+  std::shared_ptr<Keys> keys_;  // a write may outlive its store
+  Keys::iterator at_;
 };
 
 class ShardDisksImpl final : public ShardDisks {
@@ -59,6 +73,7 @@ class ShardDisksImpl final : public ShardDisks {
   }
   Task<Result<void>> write_prepared(store::PreparedStrip strip) override {
     const u64 bytes = size_of_pieces(strip.data);
+    const Writing writing(writing_, strip.key);
     std::optional<Error> full, failed;
     for (One* disk : in_order_for(strip.key)) {
       if (!disk->health.sound()) continue;  // since the order was made
@@ -126,7 +141,8 @@ class ShardDisksImpl final : public ShardDisks {
 
   Task<Result<void>> remove(ShardKey key) override {
     Result<void> out = index_status();
-    for (One* disk : to_ask(key)) {
+    // A disk's removal waits for its write of that strip, which has no row yet.
+    for (One* disk : writing_->contains(key) ? all() : to_ask(key)) {
       Result<void> removed = co_await disk->shards->remove(key).result();
       if (!removed && disk->health.sound()) out = std::move(removed);
     }
@@ -206,15 +222,18 @@ class ShardDisksImpl final : public ShardDisks {
       if (disk->counts()) out.push_back(disk.get());
     return out;
   }
+  std::vector<One*> all() const {
+    std::vector<One*> out;
+    for (const auto& disk : disks_) out.push_back(disk.get());
+    return out;
+  }
   // After an error of the index it returns all, which then fail by themselves.
   std::vector<One*> to_ask(ShardKey key) const {
+    if (shared_.size() != disks_.size()) return all();
+    const auto asked = store::disks_to_ask(*store::index_of(shared_), shared_, key);
+    if (!asked) return all();
     std::vector<One*> out;
-    if (shared_.size() == disks_.size())
-      if (const auto asked = store::disks_to_ask(*store::index_of(shared_), shared_, key)) {
-        for (const std::size_t position : *asked) out.push_back(disks_[position].get());
-        return out;
-      }
-    for (const auto& disk : disks_) out.push_back(disk.get());
+    for (const std::size_t position : *asked) out.push_back(disks_[position].get());
     return out;
   }
   // The sound ones come first.
@@ -257,6 +276,7 @@ class ShardDisksImpl final : public ShardDisks {
   runtime::Random& random_;
   std::vector<std::unique_ptr<One>> disks_;
   store::SharedDisks shared_;  // of each
+  const std::shared_ptr<Writing::Keys> writing_ = std::make_shared<Writing::Keys>();
 };
 
 }  // namespace

@@ -12,6 +12,13 @@ using NodesByRange = std::map<SegmentId, std::set<NodeId>>;
 
 constexpr runtime::Duration kSumsTimeout = std::chrono::seconds(10);
 
+void append_range(std::vector<store::SegmentIds>& ranges, store::SegmentIds next) {
+  if (!ranges.empty() && ranges.back().last.value + 1 == next.first.value)
+    ranges.back().last = next.last;
+  else
+    ranges.push_back(next);
+}
+
 struct Comparison {
   Background* background;
   ShardId shard;
@@ -72,17 +79,11 @@ Task<Differences> find_differences(Background* background, ShardId shard, std::s
     for (const auto& [first, which] : parts) {
       CFS_PROBE(data_sums_differ, "a node's sum of strips differs from that of the segment table");
       const store::SegmentIds part = store::range_around(first, narrow);
-      if (!out.ranges.empty() && out.ranges.back().segments.last.value + 1 == first.value &&
-          out.ranges.back().nodes == which)
-        out.ranges.back().segments.last = part.last;
-      else
-        out.ranges.push_back({part, which});
+      append_range(out.ranges, part);
+      for (const NodeId node : which) append_range(out.of_node[node], part);
     }
   }
-  if (!comparison.without_sums.empty()) {
-    CFS_PROBE(data_table_listed, "a whole segment table is listed for a node without sums");
-    out.ranges.push_back({segments_of(shard), comparison.without_sums});
-  }
+  out.without_sums = std::move(comparison.without_sums);
   out.silent = std::move(comparison.silent);
   co_return out;
 }

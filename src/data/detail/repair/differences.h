@@ -9,13 +9,11 @@
 namespace claudefs::data {
 
 struct Differences {
-  struct Range {
-    store::SegmentIds segments;
-    std::set<NodeId> nodes;
-  };
-  // Outside these, a node has exactly the strips that the table names. Without sums, it is the whole shard.
-  std::vector<Range> ranges;
-  std::set<NodeId> silent;  // nothing is known of them
+  // Outside its ranges, a node has exactly the strips that the table names.
+  std::map<NodeId, std::vector<store::SegmentIds>> of_node;
+  std::vector<store::SegmentIds> ranges;  // of all nodes, in order
+  std::set<NodeId> without_sums;          // all, if the table has none
+  std::set<NodeId> silent;                // nothing is known of them
 };
 
 runtime::Task<Differences> find_differences(Background* background, ShardId shard, std::set<NodeId> nodes);

@@ -6,13 +6,14 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
+#include "base/probe.h"
 #include "data/detail/background/queues.h"
 #include "data/detail/background/segment_reads.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/index/strip_sums.h"
 #include "data/detail/index/wanted.h"
-#include "data/detail/repair/differences.h"
 #include "data/messages.h"
+#include "meta/level.h"
 #include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
@@ -23,6 +24,7 @@ using runtime::Task;
 
 constexpr runtime::Duration kInventoryRound = 1500ms;
 constexpr runtime::Duration kAuditEvery = 5min;
+constexpr runtime::Duration kCompareEvery = 1h;  // a node may miss a deletion without being down
 // A strip that was moved to a node before it lost its disk may enter the table after the node is back.
 constexpr runtime::Duration kCheckAgainAfter = 30s;
 constexpr runtime::Duration kClocksDiffer = 1s;  // status warns of more
@@ -76,12 +78,17 @@ bool needs_protection(const SegmentRecord& record) {
 
 Task<void> InventoryCheck::run() {
   runtime::Env& env = background_.env;
-  runtime::Instant audit_at = env.now() + kAuditEvery;
+  runtime::Instant audit_at = env.now() + kAuditEvery, compare_at = env.now() + kCompareEvery;
   while (!background_.stopping) {
     co_await round();
     if (env.now() >= audit_at) {
       audit_at = env.now() + kAuditEvery;
       co_await audit();
+    }
+    if (env.now() >= compare_at) {
+      compare_at = env.now() + kCompareEvery;
+      Differences differences = co_await find_differences(&background_, shard_, nodes_up());
+      for (const NodeId node : co_await check_differences(std::move(differences))) checked_.erase(node);
     }
     co_await runtime::sleep_until_round(env.executor(), kInventoryRound);
   }
@@ -221,30 +228,43 @@ Task<std::set<NodeId>> InventoryCheck::check_table(std::set<NodeId> nodes) {
         records.push_back(std::move(*record));
     leave_out(co_await ask_holders(std::move(records), nodes));
   }
-  const Differences differences = co_await find_differences(&background_, shard_, nodes);
-  leave_out(differences.silent);
-  std::map<NodeId, SweepStrips> sweeps;
-  for (const Differences::Range& range : differences.ranges) {
-    std::set<NodeId> asked;
-    std::ranges::set_intersection(range.nodes, nodes, std::inserter(asked, asked.end()));
-    for (const NodeId node : asked) sweeps[node].ranges.push_back(range.segments);
-    leave_out(co_await check_range(range.segments, std::move(asked)));
+  Differences differences = co_await find_differences(&background_, shard_, nodes);
+  const std::set<NodeId> without_sums = differences.without_sums;
+  // Below that level, nodes sweep everything by themselves after an outage.
+  if (const meta::ReadContext* state = background_.state(shard_);
+      state != nullptr && meta::level_of(*state) >= kNodeScaleLevel)
+    for (const NodeId node : without_sums) differences.of_node[node] = {segments_of(shard_)};
+  leave_out(co_await check_differences(std::move(differences)));
+  if (!without_sums.empty()) {
+    CFS_PROBE(data_table_listed, "a whole segment table is listed for a node without sums");
+    leave_out(co_await check_ranges(std::vector(1, SegmentWalk::kAll), without_sums));
   }
-  std::vector<Task<std::optional<NodeId>>> calls;
-  for (auto& [node, sweep] : sweeps)
-    if (nodes.contains(node) && !CFS_MUTANT(data_differences_not_swept))
-      calls.push_back(ask_to_sweep(&background_.nodes, node, std::move(sweep)));
-  for (const auto silent : co_await runtime::join_all(background_.env.executor(), std::move(calls)))
-    if (silent) nodes.erase(*silent);
   co_return nodes;
 }
 
-// Returns those of `nodes` that did not answer for all of it.
-Task<std::set<NodeId>> InventoryCheck::check_range(store::SegmentIds segments, std::set<NodeId> nodes) {
+// Returns the nodes that did not answer. The sweeps come first, because repair may need their space.
+Task<std::set<NodeId>> InventoryCheck::check_differences(Differences differences) {
+  std::vector<Task<std::optional<NodeId>>> calls;
+  std::set<NodeId> holders, silent = std::move(differences.silent);
+  for (auto& [node, ranges] : differences.of_node) {
+    if (silent.contains(node)) continue;
+    if (!differences.without_sums.contains(node)) holders.insert(node);
+    if (!CFS_MUTANT(data_differences_not_swept))
+      calls.push_back(ask_to_sweep(&background_.nodes, node, SweepStrips(std::move(ranges))));
+  }
+  if (!calls.empty())
+    for (const auto node : co_await runtime::join_all(background_.env.executor(), std::move(calls)))
+      if (node) silent.insert(*node);
+  if (!holders.empty())
+    silent.merge(co_await check_ranges(std::move(differences.ranges), std::move(holders)));
+  co_return silent;
+}
+
+// Returns those of `nodes` that did not answer for all of them.
+Task<std::set<NodeId>> InventoryCheck::check_ranges(std::vector<store::SegmentIds> ranges,
+                                                    std::set<NodeId> nodes) {
   std::set<NodeId> silent;
-  // A walk of the whole table begins at once.
-  SegmentWalk walk = segments == segments_of(shard_) ? SegmentWalk(background_, shard_)
-                                                     : SegmentWalk(background_, shard_, segments);
+  SegmentWalk walk(background_, shard_, std::move(ranges));
   while (!nodes.empty() && co_await walk.next()) {
     std::erase_if(walk.segments, std::not_fn(needs_protection));
     for (const NodeId node : co_await ask_holders(std::move(walk.segments), nodes))
@@ -282,10 +302,14 @@ Task<void> InventoryCheck::audit() {
   co_await check(std::move(records));
 }
 
-Task<void> InventoryCheck::check(std::vector<SegmentRecord> records) {
+std::set<NodeId> InventoryCheck::nodes_up() const {
   std::set<NodeId> up;
   for (const NodeId node : background_.watch.incarnations() | std::views::keys) up.insert(node);
-  for (const NodeId node : co_await ask_holders(std::move(records), std::move(up))) checked_.erase(node);
+  return up;
+}
+
+Task<void> InventoryCheck::check(std::vector<SegmentRecord> records) {
+  for (const NodeId node : co_await ask_holders(std::move(records), nodes_up())) checked_.erase(node);
 }
 
 // Returns those of `nodes` that did not answer. What was known of their strips, and of other nodes', stays.

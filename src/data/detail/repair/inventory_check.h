@@ -6,6 +6,7 @@
 #include <set>
 
 #include "data/detail/background/background.h"
+#include "data/detail/repair/differences.h"
 #include "data/detail/repair/holdings.h"
 
 namespace claudefs::data {
@@ -39,7 +40,9 @@ class InventoryCheck {
   void review_losses();
   runtime::Task<void> check_pending();
   runtime::Task<std::set<NodeId>> check_table(std::set<NodeId> nodes);
-  runtime::Task<std::set<NodeId>> check_range(store::SegmentIds segments, std::set<NodeId> nodes);
+  runtime::Task<std::set<NodeId>> check_differences(Differences differences);
+  runtime::Task<std::set<NodeId>> check_ranges(std::vector<store::SegmentIds> ranges, std::set<NodeId> nodes);
+  std::set<NodeId> nodes_up() const;
   runtime::Task<void> audit();
   runtime::Task<std::set<NodeId>> ask_holders(std::vector<SegmentRecord> records, std::set<NodeId> nodes);
   std::optional<SegmentRecord> load(SegmentId segment) const;

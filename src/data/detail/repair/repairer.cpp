@@ -340,6 +340,7 @@ Task<bool> Repairer::repair(LedShard& led, Job job, Replacement* replacement) {
     outcome = co_await rebuilder_.replace(record, std::move(*holders), job.missing, replacement);
   const bool replaced_some = outcome != Outcome::failed;
   if (outcome == Outcome::failed) {
+    co_await replacement->acquire(permits_);
     const std::vector<NodeId> candidates = nodes.writable();
     const std::optional<Layout> layout = widest_layout(job.wanted, candidates.size(), nodes.total());
     if (!layout) co_return false;

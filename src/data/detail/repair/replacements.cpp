@@ -38,7 +38,7 @@ void Replacement::end_writing() {
 }
 
 Task<void> Replacement::acquire(runtime::SharedSemaphore permits) {
-  permit_.emplace(co_await permits.acquire(batch_->background.env.executor()));
+  if (!permit_) permit_.emplace(co_await permits.acquire(batch_->background.env.executor()));
 }
 
 Task<Result<void>> Replacement::commit(ReplaceShards op) {

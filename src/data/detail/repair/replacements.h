@@ -18,7 +18,7 @@ class Replacement {
   Replacement& operator=(Replacement&&) = delete;
   ~Replacement() { end_writing(); }
 
-  runtime::Task<void> acquire(runtime::SharedSemaphore permits);  // held until commit()
+  runtime::Task<void> acquire(runtime::SharedSemaphore permits);  // unless it has one; held until commit()
   // Waits briefly for the jobs that are still writing. Errors: those of ReplaceShards.
   runtime::Task<Result<void>> commit(ReplaceShards op);
 

@@ -13,7 +13,8 @@ Task<Result<void>> Proxy::on_packet(Site* site, std::vector<Buffer> pieces, bool
     const NodePtr node = site == &current() ? nodes_.find_bound(id) : nullptr;
     if (!node && retrieves) co_return fail(Errc::not_found);  // its sender would wait for a reply
     if (!node) co_return Result<void>();
-    pieces.front() = Buffer::copy_of(pieces.front().span());
+    // The sender of a store may still withdraw it through its own buffer.
+    if (header.error != FUSE_NOTIFY_STORE) pieces.front() = Buffer::copy_of(pieces.front().span());
     store(pieces.front(), node_at, node->id);
     co_return co_await write_kernel(0, header.error, std::move(pieces), may_block).result();
   }
