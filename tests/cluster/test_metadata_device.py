@@ -91,7 +91,7 @@ def save(path):
 
 def tag(path):
     save(path)
-    for number in range(8):
+    for number in range(4):  # an inode holds 256 KiB
         os.setxattr(path, f"user.{number}", noise(f"{path} {number}", 60_000))
 
 
@@ -111,7 +111,7 @@ def full_of_attributes(pg):
     # A compaction takes space only for a moment, and so may refuse a change before the device stays full.
     while not (is_refused(lambda n=files: tag(f"{pg.mount}/tagged/{n}")) and stays(full_alerts)):
         files += 1
-        check(files * 480_000 < DEVICE_BYTES, "more attributes were accepted than a device holds")
+        check(files * 240_000 < DEVICE_BYTES, "more attributes were accepted than a device holds")
     check(pg.status()["cluster"]["state"] == "degraded", "writers get ENOSPC, and status does not say degraded")
     check(any(is_refused(lambda: save(f"{other}/log")) for _ in range(5)), "another mount still writes")
     check(any(is_refused(lambda n=n: os.mkdir(f"{other}/new{n}")) for n in range(3000)),
@@ -123,7 +123,7 @@ def full_of_attributes(pg):
     wait_for(lambda: not full_alerts(), 180, "space to return", 1)
     wait_for(lambda: not is_refused(lambda: tag(f"{pg.mount}/afterwards")), 30, "writes to succeed again", 1)
     pg.umount(other)
-    return f"ENOSPC after {mib(files * 480_000)} of attributes"
+    return f"ENOSPC after {mib(files * 240_000)} of attributes"
 
 
 def fill_with_other_data(pg):
