@@ -189,5 +189,20 @@ TEST_F(LocalLocksTest, a_slice_does_not_pass_the_queue) {
   EXPECT_EQ(served, (std::vector<u64>{1, 2}));
 }
 
+TEST_F(LocalLocksTest, a_change_that_a_recall_waits_for_does_not_wait_for_a_slice) {
+  const HandleId here = open(a), there = open(c), holder = open(b);
+  take_turns(c, there);
+  take_turns(a, here);
+  ASSERT_TRUE(lock(b, holder, whole_file(100)));
+  cluster.world.run_for(3s);  // until a truncation asks for a delegation again
+  start_waiter(c, there, 1);
+  start_waiter(a, here, 2);
+  const runtime::Instant began = cluster.world.now();
+  EXPECT_TRUE(cluster.run(a, a.fs->set_attributes(file, {.size = 0})));
+  EXPECT_LT(cluster.world.now() - began, meta::kMaxSlice);
+  unlock(b, holder, whole_file(100));
+  await_served(2);
+}
+
 }  // namespace local_locks_test
 }  // namespace claudefs::client::testing

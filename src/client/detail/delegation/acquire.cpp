@@ -24,11 +24,14 @@ bool can_be_held(const Inode& inode) {
 Task<bool> Delegations::acquire_one(InodeId inode, Needs needs, Slice slice) {
   if (const auto at = loading_.find(inode); at != loading_.end()) {
     const std::shared_ptr<Loading> other = at->second;
+    // A client ahead in line may be recalling this one's lease, and that waits for changes under way.
+    if (other->is_in_line && needs != Needs::locks) co_return false;
     co_await other->done.wait();
     co_return find(inode) != nullptr;
   }
   if (in_flight_.contains(inode)) co_return false;
   const auto own = std::make_shared<Loading>(common_.env.executor());
+  own->is_in_line = slice == Slice::in_line;
   loading_[inode] = own;
   const Result<bool> got = co_await load(inode, own.get(), needs, slice).result();
   if (!held_.contains(inode)) evict(inode);  // a load that fails may leave some rows
@@ -149,7 +152,7 @@ Task<Result<meta::LockLeaseReply>> Delegations::request_lease(InodeId inode, Loa
   request.inode = inode;
   request.write = true;
   request.with_locks = needs == Needs::locks;
-  request.is_slice = loading->is_in_line = slice == Slice::in_line;
+  request.is_slice = slice == Slice::in_line;
   request.only_if_free = request.with_locks && slice == Slice::no &&
                          !policy_->should_recall_for_locks(inode, leases_.attributes(inode));
   Result<Buffer> body =
