@@ -8,7 +8,7 @@ namespace claudefs::meta {
 
 struct FileChanges {                           // cannot grow
   std::vector<CommitWrite::Range> ranges;      // ascending; all other bytes are as they were
-  std::optional<std::vector<Extent>> extents;  // all within the ranges, unless they are many
+  std::optional<std::vector<Extent>> extents;  // all within the ranges, unless they are many or cold
   static auto fields(auto& self) { return field_list(self.ranges, self.extents); }
 };
 struct FileChangesReply : FragmentAttributesReply {

@@ -421,6 +421,7 @@ constexpr UnitTest kUnitTests[] = {
     {"lock_slice_hides_locks", "test_simulator", "LockCrowds.pass*", true},
     {"lock_slice_", "test_client", "LocalLocksTest.*", true},
     {"lock_crossed_by_unlock_stays", "test_client", "LocalLocksTest.*", true},
+    {"meta_follower_blocks_reactor", "test_simulator", "ColdTasks.AFollower*", true},
     {"followers_", "test_client", "FollowersTest.*", true},
     {"lock_local_waiters_", "test_client", "LocalLocksTest.*", true},
     {"lock_turn_wakes_all", "test_client", "LockQueueTest.*", true},

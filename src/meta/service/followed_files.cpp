@@ -44,7 +44,7 @@ void FollowedFiles::note_commit(const CommitWrite& commit, const Inode& after) {
   file->size = after.size;
 }
 
-std::optional<FileChanges> FollowedFiles::follow(const ReadContext& state, const Inode& now, u64 since) {
+std::optional<FileChanges> FollowedFiles::follow(ShardMachine& machine, const Inode& now, u64 since) {
   const File* const file = files_.find(now.id);
   if (file == nullptr || file->version != now.data_version || file->born != now.born) {
     files_.put(now.id, {now.data_version, now.size, now.born}, 1);
@@ -56,7 +56,11 @@ std::optional<FileChanges> FollowedFiles::follow(const ReadContext& state, const
     for (const ByteRange range : file->commits[i]) changed.add(range);
   if (changed.size() > kMaxFollowedRanges) return std::nullopt;
   CFS_PROBE(meta_changes_told, "a reader learns which bytes have changed, and keeps the other extents");
-  return FileChanges{changed.ranges(), changed_extents(state, now.id, changed.ranges())};
+  FileChanges out{changed.ranges(), std::nullopt};
+  const auto read = [&] { out.extents = changed_extents(machine.reader(), now.id, out.ranges); };
+  if (CFS_MUTANT(meta_follower_blocks_reactor)) read();
+  (void)machine.try_cached(read);  // if not, the reader asks for the extents
+  return out;
 }
 
 }  // namespace claudefs::meta

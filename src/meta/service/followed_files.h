@@ -16,7 +16,7 @@ class FollowedFiles {
   bool contains(InodeId file) const { return files_.peek(file) != nullptr; }
   void note_commit(const CommitWrite& commit, const Inode& after);
   // Begins to note the file's commits. Returns nothing unless all versions after `since` are noted ones.
-  std::optional<FileChanges> follow(const ReadContext& state, const Inode& now, u64 since);
+  std::optional<FileChanges> follow(ShardMachine& machine, const Inode& now, u64 since);
 
  private:
   struct File {

@@ -52,12 +52,12 @@ Result<Buffer> result_of(cluster::ShardReply reply) {
   return std::move(reply.body);
 }
 
-Result<Buffer> with_file_changes(FollowedFiles& followed, const ReadContext& state, const Buffer& request,
+Result<Buffer> with_file_changes(FollowedFiles& followed, ShardMachine& machine, const Buffer& request,
                                  Buffer attributes) {
   TRY_ASSIGN(const with_changes::GetAttributes op, wire::decode<with_changes::GetAttributes>(request));
   if (!op.since) return attributes;
   TRY_ASSIGN(FileChangesReply reply, wire::decode<FileChangesReply>(attributes));
-  reply.changes = followed.follow(state, reply.inode, *op.since);
+  reply.changes = followed.follow(machine, reply.inode, *op.since);
   return wire::encode(reply);
 }
 
@@ -431,8 +431,7 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
          CFS_MUTANT(sharing_estimates_when_idle)))
       co_return wire::encode(FragmentAttributesReply{co_await wire::decode<InodeReply>(*answer.reply), true});
     if (request.kind == GetAttributes::kKind && answer.reply)
-      co_return with_file_changes(guard.led()->followed, machine.reader(), request.body,
-                                  std::move(*answer.reply));
+      co_return with_file_changes(guard.led()->followed, machine, request.body, std::move(*answer.reply));
     if (request.kind == FindFiles::kKind && answer.reply)
       count_found_files(session, request.body, *answer.reply);
     co_return std::move(answer.reply);

@@ -48,6 +48,30 @@ TEST(ColdTasks, ReadOnWorkers) {
   for (const auto& [table, reads] : caches.on_reactors) EXPECT_LE(reads, 5u) << table;
 }
 
+TEST(ColdTasks, AFollowerGetsColdExtentsFromAWorker) {
+  BlockCaches caches;
+  FileRig rig({});
+  const InodeId log = rig.write("log", Buffer::copy_of("0"));
+  client::FileSystem& writer = rig.files();
+  sim::Node& writers_node = *rig.machines.back().node;
+  const auto written = [&](auto task) { return sim::run(rig.world, writers_node, std::move(task)).value(); };
+  const client::HandleId end = rig.run(writer.open(log, {.write = true})).value().handle;
+  rig.mount(meta::kDefaultVolumeName);
+  const client::HandleId follower = rig.run(rig.files().open(log, {})).value().handle;
+  const std::string extents = "0a";  // their table
+  std::string expected = "0";
+  for (int row = 1; row < 10; ++row) {
+    ASSERT_TRUE(written(writer.write(end, expected.size(), Buffer::copy_of(std::to_string(row)))));
+    ASSERT_TRUE(written(writer.fsync(end)));
+    expected += std::to_string(row);
+    run_with_evictions(rig, caches, 1);
+    const u64 before = caches.on_reactors[extents];
+    EXPECT_EQ(Buffer::join(rig.run(rig.files().read(follower, 0, 100)).value().pieces).text(), expected);
+    EXPECT_EQ(caches.on_reactors[extents], before) << row;
+  }
+  EXPECT_GT(caches.on_workers[extents], 0u);
+}
+
 TEST(ColdTasks, TheWorkOfADestroyedTaskEndsByItself) {
   sim::World world(1);
   sim::Node& node = world.add_node("node");

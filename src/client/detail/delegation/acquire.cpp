@@ -25,7 +25,7 @@ Task<bool> Delegations::acquire_one(InodeId inode, Needs needs, Slice slice) {
   if (const auto at = loading_.find(inode); at != loading_.end()) {
     const std::shared_ptr<Loading> other = at->second;
     // A client ahead in line may be recalling this one's lease, and that waits for changes under way.
-    if (other->is_in_line && needs != Needs::locks) co_return false;
+    if (other->is_in_line && needs != Needs::locks && !CFS_MUTANT(lock_slice_blocks_changes)) co_return false;
     co_await other->done.wait();
     co_return find(inode) != nullptr;
   }
