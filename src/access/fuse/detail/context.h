@@ -12,6 +12,7 @@
 #include "access/fuse/detail/renamed_dentries.h"
 #include "access/fuse/detail/reply.h"
 #include "access/fuse/detail/request.h"
+#include "access/fuse/detail/revalidations.h"
 #include "access/fuse/detail/rollbacks.h"
 #include "access/fuse/kernel/cache.h"
 #include "access/fuse/kernel/directory_places.h"
@@ -48,6 +49,7 @@ struct Context {
   DentryTable dentries{};
   RenameRaces rename_races{env, dentries, options.kernel_checks_permissions};
   RenamedDentries renamed{env, fs, dentries, places};
+  Revalidations revalidations{options, places, dentries};
   // KernelInode::voidings when a thread's request was refused with ESTALE for new permissions.
   std::map<std::pair<InodeId, u32>, u32> permission_retries{};
   std::unique_ptr<OpenModes> passthrough{};  // null unless it was requested

@@ -12,6 +12,7 @@ namespace {
 
 constexpr runtime::Duration kKernelTakes = std::chrono::seconds(1);
 constexpr runtime::Duration kTellAgain = std::chrono::milliseconds(1);
+constexpr runtime::Duration kAskWalkersEvery = std::chrono::microseconds(250);
 constexpr runtime::Duration kUnhookWithin = std::chrono::milliseconds(20);
 constexpr runtime::Duration kUnhookOnTheWay = std::chrono::milliseconds(100);
 
@@ -147,6 +148,36 @@ Task<void> Session::invalidate_name(InodeId parent, std::string name) {
   else
     context_.dentries.remove(place);
   context_.renamed.end_invalidation(move);
+}
+
+void Session::revalidate_names(RevokedNamesPtr names) {
+  if (!ended_ && context_.options.walk_to && !CFS_MUTANT(fuse_recall_waits_for_locked_directory))
+    scope_.spawn(revalidate_while_locked(std::move(names)));
+}
+
+const Session::Pending* Session::lock_holder_of(InodeId directory) const {
+  for (const auto& [unique, pending] : pending_)
+    if (!pending->answered && std::ranges::count(pending->locked, directory) != 0) return pending;
+  return nullptr;
+}
+
+// If this gives up, the recall waits for the invalidations, or until the names expire.
+Task<void> Session::revalidate_while_locked(RevokedNamesPtr names) {
+  Revalidations& walks = context_.revalidations;
+  bool may_have_attributes = true;  // the kernel, of the directory
+  while (!co_await names->all_gone.wait_until(env_.now() + kAskWalkersEvery)) {
+    if (ended_ || env_.now() >= names->expire_at || !walks.collect_walks(*names)) break;
+    const Pending* const holder = lock_holder_of(names->directory);
+    if (holder == nullptr || paused_) continue;
+    if (std::exchange(may_have_attributes, false)) {
+      if (KernelInode* const known = kernel_.find(names->directory)) ++known->voidings;
+      co_await drop_attributes(names->directory);
+      co_await catch_up();
+    } else if (!walks.start_walks(*names, holder->header, context_.fs.volume().root)) {
+      break;
+    }
+  }
+  walks.end_walks(*names);
 }
 
 // If the kernel finds a directory under a second name, it moves the directory there. That needs a lock; if a

@@ -34,6 +34,31 @@ bool may_be_given_up(const Request& request) {
   }
 }
 
+// The inodes whose locks the caller holds exclusively. Unused places are 0.
+std::array<InodeId, 2> inodes_locked_by(const Context& context, const Request& request) {
+  switch (request.opcode()) {
+    case FUSE_RMDIR: {
+      const Dentry* const removed = context.dentries.find({request.node(), request.names[0]});
+      return {request.node(), removed != nullptr ? removed->inode : InodeId{}};
+    }
+    case FUSE_RENAME:
+    case FUSE_RENAME2:
+      return {request.node(), context.inode_of(request.as<fuse_rename_in>().newdir)};
+    case FUSE_UNLINK:
+    case FUSE_CREATE:
+    case FUSE_MKDIR:
+    case FUSE_MKNOD:
+    case FUSE_SYMLINK:
+    case FUSE_LINK:
+    case FUSE_SETATTR:
+    case FUSE_SETXATTR:
+    case FUSE_REMOVEXATTR:
+      return {request.node()};
+    default:
+      return {};
+  }
+}
+
 }  // namespace
 
 Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> device,
@@ -191,6 +216,8 @@ Task<void> Session::initialise(Request request) {
 
 Task<void> Session::serve(Request request, Buffer packet) {
   Pending pending{env_.now(), request.header.pid, may_be_given_up(request), false, std::move(packet)};
+  pending.header = request.header;
+  pending.locked = inodes_locked_by(context_, request);
   const u64 unique = request.header.unique;
   struct Registration {
     Session& session;
@@ -283,7 +310,9 @@ void Session::report_operation(const Request& request, std::optional<client::Ope
 Task<Result<Reply>> Session::dispatch(Request request) {
   const Handler handler = find_handler(request.opcode());
   if (handler == nullptr) co_return Reply::with_error(ENOSYS);
-  const std::optional<fuse_in_header> program = context_.moved.program_of(request.header.pid);
+  if (context_.revalidations.restarts_walk(request)) co_return Reply::with_error(ESTALE);
+  std::optional<fuse_in_header> program = context_.moved.program_of(request.header.pid);
+  if (!program) program = context_.revalidations.program_of(request.header.pid);
   if (program) {
     Result<Reply> outcome = co_await run_with_credentials(context_, handler, request).result();
     if (!is_denied(outcome)) co_return outcome;

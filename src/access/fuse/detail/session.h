@@ -1,6 +1,7 @@
 // Reads requests, passes each to its handler, and writes the answers.
 #pragma once
 
+#include <array>
 #include <map>
 #include <memory>
 #include <set>
@@ -36,6 +37,7 @@ class Session final : public FuseSession, public Notifier, public client::LoanUs
   Task<void> raise_size(InodeId inode, u64 size) override;
   void withdraw_raise(InodeId inode) override;
   Task<void> invalidate_name(InodeId parent, std::string name) override;
+  void revalidate_names(RevokedNamesPtr names) override;
   Task<void> catch_up() override;
   Task<void> invalidate_all_attributes() override;  // recovery.cpp
 
@@ -57,6 +59,8 @@ class Session final : public FuseSession, public Notifier, public client::LoanUs
     bool answered = false;
     Buffer packet;           // of a request that a handover may pass on
     bool is_parked = false;  // until the recovery has ended
+    fuse_in_header header{};
+    std::array<InodeId, 2> locked{};  // by its caller
   };
 
   Task<void> read_requests();
@@ -100,6 +104,8 @@ class Session final : public FuseSession, public Notifier, public client::LoanUs
   Task<void> notify_patiently(std::vector<Buffer> packet);
   Task<void> notify_pages(u64 node, std::vector<Buffer> packet);
   Task<void> drop_name(Place place, u32 flags);
+  const Pending* lock_holder_of(InodeId directory) const;  // may be null
+  Task<void> revalidate_while_locked(RevokedNamesPtr names);
   // Call this before you tell the kernel where a directory is. If another client has moved the directory, the
   // kernel may still have it at its old place: makes it drop that. Returns false if there was nothing to do.
   Task<bool> unhook(InodeId directory, Place now);

@@ -1,6 +1,7 @@
 #include "access/fuse/kernel/names.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "base/mutant.h"
 #include "meta/bulk_recall.h"
@@ -29,6 +30,8 @@ runtime::Duration CachedNames::give(InodeId parent, const std::string& name, Ino
   const runtime::Duration timeout = std::min(cover.remaining, max_timeout(place, inode));
   if (timeout <= runtime::Duration(0)) return timeout;
   note(place, parent, name, timeout);
+  if (runtime::Instant& absent_until = given_.at(place).absent_until; inode == InodeId{})
+    absent_until = std::max(absent_until, env_.now() + timeout + kJiffyRounding);
   if (is_contended(place)) contended_.at(place).last_given = env_.now();
   return timeout;
 }
@@ -121,8 +124,8 @@ void CachedNames::note_contention(InodeId place) {
   contention.until = contention.since + kContendedFor;
 }
 
-// The kernel drops a name only under the lock of its directory. The holder of that lock may be a request that
-// waits for us, so this waits no longer than the name's timeout.
+// An invalidation takes the lock of the directory. The holder of that lock may be a request that waits for
+// us, so this waits no longer than the name's timeout.
 runtime::Task<void> CachedNames::revoke(InodeId place, client::Recalled recalled) {
   if (meta::may_be_directory(place)) co_await wait_for_inherited();
   if (recalled == client::Recalled::not_held && !any_cached(place)) co_return;
@@ -136,35 +139,39 @@ runtime::Task<void> CachedNames::revoke(InodeId place, client::Recalled recalled
   if (recalled == client::Recalled::held_with_names || !given.names.empty() || contended_.contains(place))
     note_contention(place);
   const runtime::Instant now = env_.now();
-  runtime::Instant last = std::max(now, given.names_until);
-  std::vector<std::string> names;
+  const auto names = std::make_shared<RevokedNames>(env_.executor());
+  names->directory = given.directory;
+  names->expire_at = given.names_until;
+  names->may_be_absent = given.absent_until > now;
   if (given.names_until > now && !CFS_MUTANT(recall_leaves_many_names))
-    names = more_names_.trusted_in(place, now);
+    for (std::string& name : more_names_.trusted_in(place, now)) names->left.insert(std::move(name));
   for (const auto& [name, until] : given.names) {
     if (until <= now) continue;
-    names.push_back(name);
-    last = std::max(last, until);
+    names->left.insert(name);
+    names->expire_at = std::max(names->expire_at, until);
   }
-  for (std::size_t sent = 0; sent < names.size() && env_.now() < last; sent += kInvalidationsTogether)
-    co_await invalidate_together(
-        given.directory,
-        std::span(names).subspan(sent, std::min(kInvalidationsTogether, names.size() - sent)), last);
+  if (!names->left.empty()) {
+    scope_.spawn(invalidate_all(names));
+    notifier_.revalidate_names(names);
+    (void)co_await names->all_gone.wait_until(names->expire_at);
+  }
   if (given.unlisted_until > env_.now()) co_await env_.executor().sleep_until(given.unlisted_until);
   // Without a lease that is being returned, a new one may have covered further names meanwhile.
   if (recalled != client::Recalled::not_held) given_.erase(place);
 }
 
-runtime::Task<void> CachedNames::invalidate_together(InodeId directory, std::span<const std::string> names,
-                                                     runtime::Instant limit) {
-  const auto left = std::make_shared<std::size_t>(names.size());
-  const auto done = std::make_shared<runtime::Event>(env_.executor());
-  for (const std::string& name : names)
-    scope_.spawn([](runtime::Task<void> invalidation, std::shared_ptr<std::size_t> count,
-                    std::shared_ptr<runtime::Event> all) -> runtime::Task<void> {
-      co_await std::move(invalidation);
-      if (--*count == 0) all->set();
-    }(notifier_.invalidate_name(directory, name), left, done));
-  (void)co_await done->wait_until(limit);
+runtime::Task<void> CachedNames::invalidate_all(RevokedNamesPtr names) {
+  while (!names->left.empty() && env_.now() < names->expire_at) {
+    std::vector<runtime::Task<void>> together;
+    for (const std::string& name : names->left | std::views::take(kInvalidationsTogether))
+      together.push_back(invalidate_one(names, name));
+    co_await runtime::join_all(env_.executor(), std::move(together));
+  }
+}
+
+runtime::Task<void> CachedNames::invalidate_one(RevokedNamesPtr names, std::string name) {
+  co_await notifier_.invalidate_name(names->directory, name);
+  names->note_gone(name);
 }
 
 runtime::Task<void> CachedNames::let_expire(InodeId fragment, InodeId directory) {

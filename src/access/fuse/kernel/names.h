@@ -3,7 +3,6 @@
 #pragma once
 
 #include <map>
-#include <span>
 #include <string>
 
 #include "access/fuse/kernel/given_names.h"
@@ -47,6 +46,7 @@ class CachedNames {
     runtime::Instant names_until{};     // for names beyond kMaxListedNames, which are not in `names`
     runtime::Instant unlisted_until{};  // for those of them that are not in `more_names_` either
     runtime::Instant next_tidy{};       // of `names`, if they are that many
+    runtime::Instant absent_until{};    // for negative dentries
   };
   struct Contention {
     runtime::Instant since{};  // no name is cached before it
@@ -57,8 +57,8 @@ class CachedNames {
   runtime::Instant cached_until(InodeId parent, const std::string& name) const;
   void note_move(InodeId parent, const std::string& name, runtime::Instant until);
   void note_contention(InodeId place);
-  runtime::Task<void> invalidate_together(InodeId directory, std::span<const std::string> names,
-                                          runtime::Instant limit);
+  runtime::Task<void> invalidate_all(RevokedNamesPtr names);
+  runtime::Task<void> invalidate_one(RevokedNamesPtr names, std::string name);
 
   runtime::Env& env_;
   client::CacheAccess& client_;

@@ -4,6 +4,7 @@
 
 #include <string>
 
+#include "access/fuse/kernel/revoked_names.h"
 #include "base/ids.h"
 #include "runtime/task.h"
 
@@ -26,6 +27,8 @@ class Notifier {
   virtual void withdraw_raise(InodeId) {}
   // It waits for the directory's lock.
   virtual runtime::Task<void> invalidate_name(InodeId parent, std::string name) = 0;
+  // While a request holds the directory's lock, takes the names back without it, as far as that is possible.
+  virtual void revalidate_names(RevokedNamesPtr /*names*/) {}
   // Where several reactors reply, a notification waits for their replies, and later replies wait for it. This
   // waits until the kernel has all that came before.
   virtual runtime::Task<void> catch_up() { co_return; }

@@ -44,8 +44,9 @@ struct Wire {
   std::map<u64, Answer> answers;  // by unique
   std::vector<Answer> notices;    // `error` is the code of the notice
   runtime::Duration notice_takes{0};
-  bool page_is_locked = false;  // invalidations of pages wait meanwhile
-  u32 notices_too_early = 0;    // so many come before the kernel knows what they are about
+  runtime::Duration entry_notice_takes{0};  // in addition
+  bool page_is_locked = false;              // invalidations of pages wait meanwhile
+  u32 notices_too_early = 0;                // so many come before the kernel knows what they are about
   std::function<void(u64 unique)> before_answer;
   bool closed = false;
   runtime::Condition arrived;
@@ -101,6 +102,8 @@ class FakeDevice : public runtime::PacketDevice, public runtime::PausableDevice 
         co_return fail(Errc::not_found);
       }
       if (wire_.notice_takes.count() != 0) co_await wire_.executor.sleep(wire_.notice_takes);
+      if (header.error == int{FUSE_NOTIFY_INVAL_ENTRY} && wire_.entry_notice_takes.count() != 0)
+        co_await wire_.executor.sleep(wire_.entry_notice_takes);
       const Answer notice{header.error, copy_in().substr(sizeof(header))};
       if (notice.error == int{FUSE_NOTIFY_STORE} &&
           notice.body.size() != sizeof(fuse_notify_store_out) + notice.as<fuse_notify_store_out>().size)
