@@ -294,6 +294,19 @@ def file_store(pg, mounts):
     return figure[0]
 
 
+def truncate_under_lock(mounts):
+    """After fallocate, Linux sends the same request for ftruncate as to undo a failed write."""
+    paths = new_file(mounts, "truncated")
+    with open(paths[0], "r+b", 0) as first:
+        for _ in range(20):
+            fcntl.flock(first, fcntl.LOCK_EX)
+            os.ftruncate(first.fileno(), 4096)
+            os.posix_fallocate(first.fileno(), 0, 4096)
+            fcntl.flock(first, fcntl.LOCK_UN)
+            append_under_lock(paths[1], "more")
+            check(os.path.getsize(paths[1]) == 4100, "the truncation has no effect")
+
+
 def remove_together(mounts):
     def work(rank, mount, barrier):
         for step in range(5):
@@ -303,7 +316,9 @@ def remove_together(mounts):
                 for number in range(16):
                     Path(top, "model", str(number)).write_bytes(bytes(5000))
             barrier()
+            began = time.monotonic()
             shutil.rmtree(top, ignore_errors=True)
+            check_timing(time.monotonic() - began < 0.9, "a removal has waited for a dentry to expire")
             barrier()
             check(not os.path.exists(f"{top}/model/0"), "a removed name is still visible")
 
@@ -325,8 +340,8 @@ def run(context):
     figures = []
     for step, *arguments in ((closes, mounts, turns), (many_closes, mounts), (order, pg, mounts), (cost, pg, mounts),
                              (listing, pg, mounts), (hdf5, mounts, turns // 2), (swmr, pg, mounts),
-                             (sqlite, pg, mounts), (file_store, pg, mounts), (remove_together, mounts),
-                             (older_mount, pg, mounts)):
+                             (sqlite, pg, mounts), (file_store, pg, mounts), (truncate_under_lock, mounts),
+                             (remove_together, mounts), (older_mount, pg, mounts)):
         if not context.only or step.__name__ in context.only:
             figures.append(context.steps.run(step.__name__, step, *arguments, limit=300).get("figures"))
     return "; ".join(filter(None, figures))

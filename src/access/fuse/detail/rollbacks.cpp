@@ -82,6 +82,8 @@ bool Rollbacks::may_be_rollback(const Request& setattr) const {
   constexpr u32 kTruncation = FATTR_SIZE | FATTR_FH;
   const auto in = setattr.as<fuse_setattr_in>();
   if ((in.valid & (kTruncation | FATTR_MTIME)) != kTruncation) return false;
+  const KernelInode* const known = kernel_.find(setattr.node());
+  if (known != nullptr && in.size < known->size.floor_of(setattr.header.pid)) return false;
   if (client_.is_direct(client::HandleId{in.fh}))
     return !hints_.contains({setattr.node(), 0, setattr.header.pid});
   return hints_.contains({setattr.node(), in.fh, 0});

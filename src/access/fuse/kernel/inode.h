@@ -34,6 +34,10 @@ class KernelSize {
   u64 minimum() const { return minimum_; }
   // The least size that a call finds if it takes the inode's lock from now on.
   u64 floor() const { return floor_; }
+  // The least size that this thread's present call can have found. Thread 0 stands for many.
+  u64 floor_of(u32 thread) const {
+    return thread != 0 && thread == locker_ ? std::max(floor_, lockers_floor_) : floor_;
+  }
   u64 certain_end() const { return std::max(minimum_, floor_); }
   // Its size has been this large, so programs may store there. Only a late reply can have undone that.
   u64 reached() const { return std::max(certain_end(), reached_); }
@@ -55,10 +59,16 @@ class KernelSize {
   void lower_to(u64 size) {
     minimum_ = std::min(minimum_, size);
     floor_ = std::min(floor_, size);
+    lockers_floor_ = std::min(lockers_floor_, size);
     target_ = std::min(target_, size);
     reached_ = std::min(reached_, size);
   }
   void on_reached(u64 size) { reached_ = std::max(reached_, size); }
+  // A thread that waits for a file lock is in no write, so its later calls find at least the present size.
+  void on_file_lock(u32 thread) {
+    locker_ = thread;
+    lockers_floor_ = minimum_;
+  }
   void on_first_open() { may_revert_ = false; }
   // Linux raises its size only when the writer runs again, so the minimum must stay.
   void on_write(u64 end) {
@@ -98,6 +108,8 @@ class KernelSize {
   u64 floor_ = 0;
   u64 target_ = 0;
   u64 reached_ = 0;
+  u64 lockers_floor_ = 0;
+  u32 locker_ = 0;  // the last thread that got a file lock
   State state_ = State::unknown;
   bool may_revert_ = false;       // an unconditional reply may still undo an update; a write disproves that
   bool may_undo_update_ = false;  // it could when the update began

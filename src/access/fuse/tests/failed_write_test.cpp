@@ -27,6 +27,10 @@ class FailedWriteTest : public FuseSessionTest {
   void ask_for_capability() {
     (void)ask(FUSE_GETXATTR, file_.node, bytes_of(fuse_getxattr_in{}) + name("security.capability"));
   }
+  void lock() {
+    const fuse_lk_in in{.fh = file_.handle, .owner = 1, .lk = {.type = F_WRLCK}, .lk_flags = FUSE_LK_FLOCK};
+    ASSERT_EQ(ask(FUSE_SETLKW, file_.node, bytes_of(in)).error, 0);
+  }
   void reopen(u32 flags) {
     page_cache_ = PageCache::all;
     file_.handle = ask(FUSE_OPEN, file_.node, bytes_of(fuse_open_in{.flags = flags})).as<fuse_open_out>().fh;
@@ -82,6 +86,31 @@ TEST_F(FailedWriteTest, AnAnnouncementCountsOnlyForTheNextCallOfItsThread) {
 
 // It fails before any request if its buffer is not mapped.
 TEST_F(FailedWriteTest, ARollbackWithoutAWriteRemovesNothing) {
+  extend_remotely();
+  EXPECT_EQ(truncate(4), EBUSY);
+  EXPECT_EQ(content(), "minetheirs");
+}
+
+TEST_F(FailedWriteTest, AThreadThatHasLockedTheFileSinceTruncatesIt) {
+  extend_remotely();
+  lock();
+  EXPECT_EQ(truncate(4), 0);
+  EXPECT_EQ(content(), "mine");
+}
+
+TEST_F(FailedWriteTest, ALockSaysNothingOfAnotherThread) {
+  extend_remotely();
+  lock();
+  ++thread_;
+  EXPECT_EQ(truncate(4), EBUSY);
+}
+
+TEST_F(FailedWriteTest, ALockSaysNothingOfLaterBytes) {
+  extend_remotely();
+  lock();
+  write_remotely(file_.node, 10, "!");
+  EXPECT_EQ(truncate(10), EBUSY);
+  ASSERT_EQ(truncate(4), 0);
   extend_remotely();
   EXPECT_EQ(truncate(4), EBUSY);
   EXPECT_EQ(content(), "minetheirs");

@@ -17,8 +17,9 @@ client::Lock lock_of(const fuse_lk_in& in) {
   return lock;
 }
 
-Task<Reply> granted(Context& context, InodeId inode, client::HandleId handle) {
+Task<Reply> granted(Context& context, InodeId inode, client::HandleId handle, u32 thread) {
   co_await context.kernel.after_lock(inode, handle);
+  if (KernelInode* const known = context.kernel.find(inode)) known->size.on_file_lock(thread);
   co_return Reply{};
 }
 
@@ -49,7 +50,7 @@ Task<Result<Reply>> setlk(Context& context, Request request) {
   }
   const bool held = co_await detail::set_lock_guarding_wal(context, request.node(), handle, lock_of(in));
   if (!held) co_return Reply::with_error(EAGAIN);
-  co_return co_await granted(context, request.node(), handle);
+  co_return co_await granted(context, request.node(), handle, request.header.pid);
 }
 
 Task<Result<Reply>> setlkw(Context& context, Request request) {
@@ -58,7 +59,7 @@ Task<Result<Reply>> setlkw(Context& context, Request request) {
   detail::LockRequest wait(context, request.header.unique);
   switch (co_await context.fs.wait_for_lock(client::HandleId{in.fh}, lock_of(in), wait)) {
     case client::LockOutcome::held:
-      co_return co_await granted(context, request.node(), client::HandleId{in.fh});
+      co_return co_await granted(context, request.node(), client::HandleId{in.fh}, request.header.pid);
     case client::LockOutcome::interrupted:
       co_return Reply::with_error(EINTR);
     case client::LockOutcome::would_deadlock:
