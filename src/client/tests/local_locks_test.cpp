@@ -1,6 +1,7 @@
 // Goal: a mount that alone uses a file's locks sends nothing for them, mounts that take turns pay for whole
 // transactions, and neither changes who gets a lock or what it sees.
 #include "client/tests/held_fixture.h"
+#include "meta/acl.h"
 #include "meta/lock_lease.h"
 
 namespace claudefs::client::testing {
@@ -156,6 +157,18 @@ TEST_F(LocalLocksTest, a_lock_that_is_kept_delays_refusals_only_briefly) {
   const runtime::Instant began = cluster.world.now();
   for (int i = 0; i < 20; ++i) EXPECT_FALSE(lock(c, there, whole_file(2)));
   EXPECT_LT(cluster.world.now() - began, 3 * meta::kMaxSlice);
+}
+
+TEST_F(LocalLocksTest, nobody_waits_for_a_slice_of_a_file_that_cannot_be_delegated) {
+  ASSERT_TRUE(cluster.run(
+      a, a.fs->set_xattr(file, std::string(meta::kCapability), Buffer::zeros(20), meta::XattrMode::set)));
+  const HandleId there = open(c);
+  take_turns(c, there);
+  cluster.world.run_for(1s);
+  ASSERT_TRUE(lock(b, open(b), whole_file(1)));
+  const runtime::Instant began = cluster.world.now();
+  EXPECT_FALSE(lock(c, there, whole_file(2)));
+  EXPECT_LT(cluster.world.now() - began, meta::kMaxSlice);
 }
 
 TEST_F(LocalLocksTest, a_close_releases_only_what_no_unlock_has_released) {

@@ -14,12 +14,12 @@ constexpr u32 kIdsTogether = 1024;
 constexpr runtime::Duration kAskForIdsAgain = 10s;
 constexpr u32 kHasLists = meta::kHasAccessAcl | meta::kHasDefaultAcl;
 
-bool can_be_held(const Inode& inode) {
+}  // namespace
+
+bool Delegations::can_be_held(const Inode& inode) {
   return inode.nlink != 0 &&
          (inode.flags & ~(kHasLists | meta::kIsPinned | meta::kIsSplit | meta::kIsFragment)) == 0;
 }
-
-}  // namespace
 
 Task<bool> Delegations::acquire_one(InodeId inode, Needs needs, Slice slice) {
   if (const auto at = loading_.find(inode); at != loading_.end()) {

@@ -39,6 +39,7 @@ class Delegations final : public RequestFilter {
   Task<void> gather(InodeId file) { return steps_.gather(file); }
   void before_mkdir(InodeId parent, u32 thread) { policy_->before_mkdir(parent, thread); }
   void hurry() { steps_.hurry(); }
+  static bool can_be_held(const Inode& inode);
   // Gets the file's write lease and locks, whatever the policy says. False: they stay with the shard.
   enum class Slice : u8 { no, at_once, in_line };
   Task<bool> acquire_slice(InodeId file, Slice slice);

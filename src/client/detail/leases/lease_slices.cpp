@@ -87,7 +87,7 @@ void LeaseSlices::note_writer(const OpenFile& open) {
   const Inode now = files_.visible(open);
   const bool is_changing =
       now.modified.seconds + kRecentChangeSeconds > session_.server_clock().now().seconds;
-  if (file == nullptr || (now.size > kSmallFile && !is_changing)) return;
+  if (file == nullptr || (now.size > kSmallFile && !is_changing) || !Delegations::can_be_held(now)) return;
   file->exclusive_until = common_.env.now() + kLocksRemembered;
   file->requests_left = kSlicesPerExclusiveLock;
 }
