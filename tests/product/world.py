@@ -52,6 +52,8 @@ class World:
             os.link(os.path.realpath(claudefs()), f"{self.work}/bin/claudefs")
         except OSError:
             shutil.copy(claudefs(), f"{self.work}/bin/claudefs")
+        installed = os.path.dirname(os.path.dirname(os.path.realpath(claudefs())))
+        os.symlink(f"{installed}/lib", f"{self.work}/lib")  # the search workers' library
         self.record("W=$(mktemp -d); chmod 755 $W; mkdir $W/data; umask 022")
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda site: site.up().wait_level(), self.sites))
