@@ -55,7 +55,7 @@ def count_groups(world, pick):
     volume, gid = pick_indexed(world, pick), pick((0, STAFF, LAB, GUESTS))
     root, sizes = volume.root, Counter()
     assume(not volume.twin and all(node.history is None for node in root.nodes()))
-    for node in (each for each in root.nodes() if each.kind == FILE):
+    for node in (each for each in root.nodes() if each.kind != DIRECTORY):
         sizes[node.gid] += len(node.data)
     rows = world.ask(None, "report", "groups", volume.at(""), "--fresh")["rows"]
     require(Counter({row["gid"]: row["size"] for row in rows}) == sizes, CONTENT, "`report groups` is wrong",
