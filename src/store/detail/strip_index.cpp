@@ -39,6 +39,16 @@ runtime::Task<void> warm_index(runtime::Env* env, Kv* kv, IndexReads reads) {
   co_await runtime::disk_readers(*env).run(std::move(work));
 }
 
+runtime::Task<void> warm_rows(runtime::Env* env, Kv* kv, std::string first, std::string end,
+                              std::size_t count) {
+  return warm_index(env, kv, [first = std::move(first), end = std::move(end), count](const Kv& rows) {
+    const std::unique_ptr<KvIterator> row = rows.iterate();
+    row->seek(first, end);
+    for (std::size_t read = 0; read < count && row->valid(); ++read) row->next();
+    return row->status();
+  });
+}
+
 }  // namespace
 
 std::vector<Piece> Strip::pieces() const {
@@ -170,13 +180,7 @@ void StripIndex::add_to(KvBatch& batch, const Sums& sums) {
 runtime::Task<void> StripIndex::summarize_next(runtime::Env& env) {
   const std::string table = prefix_ + kByKey;
   const std::string first = summarized_through_ ? table + ordered(*summarized_through_) + '\0' : table;
-  IndexReads reads = [table, first](const Kv& kv) {
-    const std::unique_ptr<KvIterator> row = kv.iterate();
-    row->seek(first, end_of_prefix(table));
-    for (std::size_t count = 0; count < kRowsPerStep && row->valid(); ++count) row->next();
-    return row->status();
-  };
-  co_await warm_index(&env, &kv_, std::move(reads));
+  co_await warm_rows(&env, &kv_, first, end_of_prefix(table), kRowsPerStep);
   KvBatch batch;
   if (!summarized_through_) {
     for (const char sums : {kRangeSums, kGroupSums})
@@ -294,13 +298,9 @@ runtime::Task<void> warm_strip_list(runtime::Env& env, const ShardStore& store, 
   const SharedDisks disks = store.shared();
   count = list_share(count, disks.size());
   for (const std::shared_ptr<SharedStrips>& disk : disks) {
-    IndexReads reads = [table = index_prefix(disk->device) + kByKey, after, count](const Kv& kv) {
-      const std::unique_ptr<KvIterator> row = kv.iterate();
-      row->seek(after ? table + ordered(*after) + '\0' : table, end_of_prefix(table));
-      for (std::size_t rows = 0; rows < count && row->valid(); ++rows) row->next();
-      return row->status();
-    };
-    co_await warm_index(&env, &disk->kv, std::move(reads));
+    const std::string table = index_prefix(disk->device) + kByKey;
+    const std::string first = after ? table + ordered(*after) + '\0' : table;
+    co_await warm_rows(&env, &disk->kv, first, end_of_prefix(table), count);
   }
 }
 
@@ -341,13 +341,7 @@ runtime::Task<Result<void>> forget_other_disks(runtime::Env& env, Kv& kv, std::v
   using namespace detail;
   const std::optional<std::string> is_due = co_await kv.get(kStripDisks);
   for (std::string next = std::string(kStripDisks) + '\0'; is_due && !next.empty();) {
-    IndexReads reads = [next](const Kv& rows) {
-      const std::unique_ptr<KvIterator> row = rows.iterate();
-      row->seek(next, end_of_prefix(kStripDisks));
-      for (std::size_t count = 0; count < kRowsPerStep && row->valid(); ++count) row->next();
-      return row->status();
-    };
-    co_await warm_index(&env, &kv, std::move(reads));
+    co_await warm_rows(&env, &kv, next, end_of_prefix(kStripDisks), kRowsPerStep);
     KvBatch batch;
     std::unique_ptr<KvIterator> row = kv.iterate();
     row->seek(next, end_of_prefix(kStripDisks));
