@@ -16,10 +16,6 @@
 #include "store/shard_store.h"
 #include "store/superblock.h"
 
-namespace claudefs::net {
-class Dispatcher;
-}
-
 namespace claudefs::data {
 
 // How long a segment must not have changed before the second tier works on it. Short-lived data is gone by
@@ -91,7 +87,7 @@ class NodeService : public LeaderService {
   };
   static std::unique_ptr<NodeService> create(Parts parts);
   // Call it on a further reactor, with that reactor's parts. Limits and rates hold for all together.
-  virtual std::unique_ptr<LeaderService> extend(Parts parts, net::Dispatcher& dispatcher) = 0;
+  virtual std::unique_ptr<LeaderService> extend(Parts parts) = 0;
   // Why this node takes no data any more, by the device at fault; empty while the device is sound. A node
   // with one device calls it `data`.
   virtual std::string disk_fault(store::DeviceClass device) const = 0;

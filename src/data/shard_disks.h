@@ -20,7 +20,7 @@ class ShardDisks : public store::ShardStore {
   // The disks' indexes must be in one Kv.
   static std::unique_ptr<ShardDisks> create(runtime::Env& env, std::vector<Disk> disks);
   // Why a disk was taken out; empty while it is sound. Disks have the numbers that they had in create().
-  virtual const std::string& fault(std::size_t disk) const = 0;
+  virtual std::string fault(std::size_t disk) const = 0;
   // For a fault that no read or write has shown.
   virtual void take_out(std::size_t disk, std::string why) = 0;
 };

@@ -6,6 +6,8 @@
 
 #include "base/log.h"
 #include "runtime/periodic.h"
+#include "runtime/reactors.h"
+#include "store/drive.h"
 
 namespace claudefs::node {
 
@@ -40,18 +42,29 @@ Task<Result<void>> DataDisks::measure(u64 most) {
   co_return Result<void>();
 }
 
+// The drives take turns among the further reactors.
 Task<Result<std::unique_ptr<store::ShardStore>>> DataDisks::open_shards(
     const Disk& disk, store::StripIndexOptions index) const {
-  const store::DevicePath& where = disk.found.where;
   index.device = disk.found.superblock->device;
-  if (where.raw) return store::ShardStore::open_device(env_, where.path, disk.allowed, std::move(index));
-  return store::ShardStore::open(env_, where.path + "/shards", disk.allowed, std::move(index));
+  const store::OpenStore open = [where = disk.found.where, allowed = disk.allowed, index](runtime::Env& env,
+                                                                                          store::Kv& rows) {
+    store::StripIndexOptions own = index;
+    own.kv = &rows;
+    if (where.raw) return store::ShardStore::open_device(env, where.path, allowed, std::move(own));
+    return store::ShardStore::open(env, where.path + "/shards", allowed, std::move(own));
+  };
+  runtime::Reactors& reactors = runtime::reactors_of(env_);
+  if (reactors.count() == 1) co_return co_await open(env_, *index.kv).result();
+  const auto owner = static_cast<unsigned>(1 + opened_.size() % (reactors.count() - 1));
+  auto drive = co_await store::open_drive(env_, *reactors.at(owner), *index.kv, open).result();
+  if (drive || drive.error().code != Errc::unsupported) co_return drive;
+  // Under a low memlock limit, only the main reactor's ring may take the commands that a zoned device needs.
+  co_return co_await store::open_drive(env_, reactors.own(), *index.kv, open).result();
 }
 
 Task<Result<void>> DataDisks::open(u64 log_bytes, store::StripIndexOptions index) {
   index.check_wait /= static_cast<i64>(disks_.size());
   std::vector<store::DeviceId> in_use;
-  std::vector<data::ShardDisks::Disk> opened;
   for (Disk& disk : disks_) {
     if (!disk.found.superblock) continue;
     disk.allowed = is_home(disk) ? disk.total - std::min(disk.total / 2, log_bytes) : disk.total;
@@ -62,21 +75,21 @@ Task<Result<void>> DataDisks::open(u64 log_bytes, store::StripIndexOptions index
     }
     in_use.push_back(disk.found.superblock->device);
     disk.shards = shards->get();
-    disk.number = opened.size();
+    disk.number = opened_.size();
     if (disk.found.where.raw) disk.total = disk.allowed = disk.shards->capacity_bytes();
-    opened.push_back({disk.found.where.path, std::move(*shards)});
+    opened_.push_back({disk.found.where.path, std::move(*shards)});
   }
-  if (opened.empty()) co_return fail(Errc::io_error, disks_.front().found.fault);
+  if (opened_.empty()) co_return fail(Errc::io_error, disks_.front().found.fault);
   // A disk that is missing may return.
   if (in_use.size() == disks_.size()) {
     co_await store::drop_other_strip_indexes(*index.kv, in_use);
     background_.emplace(env_.executor()).spawn(forget_other_disks(index.kv, in_use));
   }
   if (disks_.size() == 1) {
-    shards_ = std::move(opened.front().shards);
+    shards_ = std::move(std::exchange(opened_, {}).front().shards);
     co_return Result<void>();
   }
-  std::unique_ptr<data::ShardDisks> joined = data::ShardDisks::create(env_, std::move(opened));
+  std::unique_ptr<data::ShardDisks> joined = data::ShardDisks::create(env_, std::exchange(opened_, {}));
   joined_ = joined.get();
   shards_ = std::move(joined);
   co_return Result<void>();
@@ -110,6 +123,7 @@ Task<void> DataDisks::stop() {
   background_.reset();
   for (Disk& disk : disks_)
     if (disk.watch) co_await disk.watch->stop();
+  for (const data::ShardDisks::Disk& disk : opened_) co_await disk.shards->stop();
   if (shards_) co_await shards_->stop();
 }
 

@@ -81,6 +81,7 @@ class DataDisks {
   const bool has_home_;
   std::vector<Disk> disks_;  // never changes its size
   Logs logs_;
+  std::vector<data::ShardDisks::Disk> opened_;  // until open() has succeeded
   std::unique_ptr<store::ShardStore> shards_;
   data::ShardDisks* joined_ = nullptr;  // the same, if the node has several disks
   std::optional<runtime::Scope> background_;

@@ -160,7 +160,7 @@ class Node {
   u64 raft_file_bytes_ = 0;
   const u64 incarnation_;
   const std::shared_ptr<Strangers> strangers_ = std::make_shared<Strangers>();  // shared with connections
-  const std::shared_ptr<u32> format_ = std::make_shared<u32>(1);
+  const std::shared_ptr<std::atomic<u32>> format_ = std::make_shared<std::atomic<u32>>(1);
   KeyService keys_{*this};
   std::unique_ptr<store::Kv> kv_;
   std::unique_ptr<store::Kv> strip_rows_;  // the view of the strip index; null with one reactor

@@ -73,7 +73,7 @@ void ReactorServices::create_services(const ReactorServices* main) {
   if (main == nullptr)
     data_ = data::NodeService::create(data_parts());
   else
-    data_ = main->node_data().extend(data_parts(), *reactor_.dispatcher);
+    data_ = main->node_data().extend(data_parts());
   qos_->serve(reactor_.methods);
   site::serve_queue_ends(*shards_, reactor_.methods);
   if (sight_.object_store && options.copies.every > 0ns) {

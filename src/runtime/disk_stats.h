@@ -4,7 +4,7 @@
 
 namespace claudefs::runtime {
 
-// The bytes that further reactors have moved through the shared files of `disk`, which is a Reactor's own.
+// The bytes of disk I/O that further reactors have submitted. `disk` is a Reactor's own.
 u64 io_reactor_bytes(const Disk& disk);
 
 }  // namespace claudefs::runtime

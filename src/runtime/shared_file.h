@@ -1,19 +1,15 @@
-// Reads and writes of one open file from any reactor, each on its own ring.
+// Reads of one open file from any reactor, each on its own ring.
 #pragma once
 
-#include "runtime/block_device.h"
+#include "runtime/env.h"
 
 namespace claudefs::runtime {
 
-// It keeps the file open, and must outlive its tasks. `env` is the calling reactor's. The owner's flush()
-// covers the writes that have ended, and reports their errors.
+// It keeps the file open, and must outlive its tasks. `env` is the calling reactor's.
 class SharedFile {
  public:
   virtual ~SharedFile() = default;
   virtual Task<Result<std::size_t>> read_at(Env& env, u64 offset, MutableByteSpan into) const = 0;
-  // Only a BlockDevice follows `options`.
-  virtual Task<Result<void>> write_at(Env& env, u64 offset, std::vector<Buffer> pieces,
-                                      BlockDevice::WriteOptions options) const = 0;
 };
 using SharedFilePtr = std::shared_ptr<const SharedFile>;
 

@@ -575,6 +575,7 @@
 {"store_device_reuses_what_is_read", "store: units of a raw device are written anew while somebody reads the old shard"},
 {"store_device_skips_flush", "store: a shard on a raw device is acknowledged before its entry is flushed"},
 {"store_device_trusts_unflushed_table", "store: a node counts on entries of a raw device that a power cut may take"},
+{"store_drive_publishes_late", "store: other reactors count a written strip only at the next round"},
 {"store_filter_hides_row", "store: a new name is missing from the key filter"},
 {"store_flush_skips_dirty", "store: a flush leaves dirty rows in the cache"},
 {"store_formats_unmounted_disk", "store: an empty directory in place of a data disk is formatted"},

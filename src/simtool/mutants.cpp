@@ -181,6 +181,7 @@ constexpr UnitTest kUnitTests[] = {
     {"store_shard_name_not_synced", "test_store", "*ShardStoreSim*", true},
     {"store_shard_skips_flush", "test_store", "*ShardStoreSim*", true},
     {"store_device_", "test_store", "*Device*", true},
+    {"store_drive_publishes_late", "test_store", "SimulatedStripReader.AViewCounts*", true},
     {"store_nvme_", "test_store", "Nvme.*", true},
     {"store_zone_", "test_store", "Zones.*", true},
     {"store_misses_lost_directory", "test_simulator", "*DataDisks.a_lost_directory*", true},

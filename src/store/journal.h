@@ -43,7 +43,7 @@ class Journal {
   // file, and it is removed when what it holds is sealed or dropped), not_found (it is gone), io_error.
   virtual std::vector<LogFileInfo> files() const = 0;
   virtual runtime::Task<Result<void>> verify(u32 file) = 0;
-  virtual u64 live_bytes() const = 0;
+  virtual u64 live_bytes() const = 0;  // any reactor may call it
   virtual u64 disk_bytes() const = 0;
   virtual runtime::Task<void> stop() = 0;
 };

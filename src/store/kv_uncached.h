@@ -1,6 +1,5 @@
 // Views of a Kv without caches of their own. Unlike other views they may share keys: each sees the writes of
-// all at once. Such keys must not be used through any other view. On a full disk the writer keeps new rows in
-// memory instead, and until it has written them back, the reads of its partitions fail with kColdRead.
+// all at once. Such keys must not be used through any other view, and only one view may write each.
 #pragma once
 
 #include "base/check.h"

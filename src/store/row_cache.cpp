@@ -3,6 +3,7 @@
 
 #include "base/mutant.h"
 #include "base/ordered_key.h"
+#include "runtime/thread_lock.h"
 #include "store/detail/uncached_view.h"
 #include "store/kv_caches.h"
 
@@ -224,60 +225,71 @@ class RowCache final : public KvWrapper {
   bool disk_full_ = false;
 };
 
-class ColdRowsIterator final : public KvIterator {
- public:
-  void seek(std::string_view, std::string_view) override {}
-  bool valid() const override { return false; }
-  void next() override {}
-  std::string_view key() const override { return {}; }
-  std::string_view value() const override { return {}; }
-  Result<void> status() const override { return fail(kColdRead); }
+// The rows that the uncached views of a store keep while its disk is full.
+struct KeptRows {
+  KeptRows(detail::DiskFull full, std::shared_ptr<std::atomic<u64>> sum)
+      : disk_full(std::move(full)), reserved(std::move(sum)) {}
+  ~KeptRows() { *reserved -= bytes; }
+  KeptRows(const KeptRows&) = delete;
+  KeptRows& operator=(const KeptRows&) = delete;
+
+  const detail::DiskFull disk_full;
+  const std::shared_ptr<std::atomic<u64>> reserved;
+  std::atomic<bool> has_any = false;  // cleared only after they are written
+  runtime::ThreadLock lock;           // for the rest
+  DirtyRows rows;
+  u64 bytes = 0;
 };
 
-// It tests `is_behind` before it reads, so it sees every write that had returned by then, or fails.
-class UncachedReader final : public KvWrapper {
+// Each seek copies the kept rows of its range, since other reactors change them.
+class KeptRowIterator final : public KvIterator {
  public:
-  UncachedReader(std::unique_ptr<Kv> store, std::shared_ptr<const std::atomic<bool>> is_behind)
-      : KvWrapper(std::move(store)), is_behind_(std::move(is_behind)) {}
-
-  Result<CachedRow> get(std::string_view key) const override {
-    if (*is_behind_) return fail(kColdRead);
-    return below().get(key);
+  KeptRowIterator(KeptRows& kept, const Kv& below) : kept_(kept), below_(below) {}
+  void seek(std::string_view key, std::string_view end) override {
+    {
+      const std::lock_guard lock(kept_.lock);
+      const DirtyRows& all = kept_.rows;
+      auto range = std::make_shared<const DirtyRows>(
+          all.lower_bound(SearchedKey(key)),
+          end.empty() ? all.end() : all.lower_bound(SearchedKey(std::max(key, end))));
+      rows_.emplace(std::move(range), below_.iterate(), skipped_);
+    }
+    rows_->seek(key, end);
   }
-  std::unique_ptr<KvIterator> iterate() const override {
-    if (*is_behind_) return std::make_unique<ColdRowsIterator>();
-    return below().iterate();
-  }
-  std::unique_ptr<Kv> snapshot() override { return *is_behind_ ? nullptr : below().snapshot(); }
-  Result<void> write(const KvBatch&) override { return fail(Errc::unsupported, "this view is read-only"); }
-  std::unique_ptr<Kv> add_partition(runtime::Env&) override { return nullptr; }
+  bool valid() const override { return rows_ && rows_->valid(); }
+  void next() override { rows_->next(); }
+  std::string_view key() const override { return rows_->key(); }
+  std::string_view value() const override { return rows_->value(); }
+  Result<void> status() const override { return rows_ ? rows_->status() : Result<void>(); }
 
  private:
-  const std::shared_ptr<const std::atomic<bool>> is_behind_;
+  KeptRows& kept_;
+  const Kv& below_;
+  u64 skipped_ = 0;
+  std::optional<DirtyRowIterator> rows_;
 };
 
 class UncachedView final : public KvWrapper {
  public:
-  UncachedView(std::unique_ptr<Kv> store, detail::DiskFull disk_full,
-               std::shared_ptr<std::atomic<u64>> reserved)
-      : KvWrapper(std::move(store)), disk_full_(std::move(disk_full)), reserved_(std::move(reserved)) {}
-  ~UncachedView() override { *reserved_ -= dirty_bytes_; }
-  UncachedView(const UncachedView&) = delete;
-  UncachedView& operator=(const UncachedView&) = delete;
+  UncachedView(std::unique_ptr<Kv> store, std::shared_ptr<KeptRows> kept)
+      : KvWrapper(std::move(store)), kept_(std::move(kept)) {}
 
   Result<CachedRow> get(std::string_view key) const override {
-    TRY(write_back_unless_full());  // the other reactors need not wait for the next write
-    if (const auto hit = dirty_->find(SearchedKey(key)); hit != dirty_->end()) return hit->second;
+    if (kept_->has_any) {
+      const std::lock_guard lock(kept_->lock);
+      TRY(write_back_unless_full());
+      if (const auto hit = kept_->rows.find(SearchedKey(key)); hit != kept_->rows.end()) return hit->second;
+    }
     return below().get(key);
   }
 
   Result<void> write(const KvBatch& batch) override {
-    if (removes_range(batch)) {
-      TRY(write_back());
-      return below().write(batch);
+    if (kept_->has_any) {
+      const std::lock_guard lock(kept_->lock);
+      TRY(removes_range(batch) ? write_back() : write_back_unless_full());
     }
-    TRY(write_back_unless_full());
-    if (dirty_->empty() && !*disk_full_) {
+    if (removes_range(batch)) return below().write(batch);
+    if (!kept_->has_any && !*kept_->disk_full) {
       Result<void> written = below().write(batch);
       if (!finds_disk_full(written)) return written;
     }
@@ -286,73 +298,72 @@ class UncachedView final : public KvWrapper {
   }
 
   std::unique_ptr<KvIterator> iterate() const override {
-    if (dirty_->empty()) return below().iterate();
-    return std::make_unique<DirtyRowIterator>(dirty_, below().iterate(), skipped_);
+    if (!kept_->has_any) return below().iterate();
+    return std::make_unique<KeptRowIterator>(*kept_, below());
   }
-  std::unique_ptr<Kv> snapshot() override { return dirty_->empty() ? below().snapshot() : nullptr; }
+  std::unique_ptr<Kv> snapshot() override { return kept_->has_any ? nullptr : below().snapshot(); }
 
   runtime::Task<Result<void>> flush() override {
-    co_await below().check_space(*reserved_);
-    co_await write_back();
+    co_await below().check_space(*kept_->reserved);
+    std::unique_lock lock(kept_->lock);
+    const Result<void> written = write_back();
+    lock.unlock();
+    co_await written;
     co_return co_await below().flush().result();
   }
 
   std::unique_ptr<Kv> add_partition(runtime::Env& env) override {
     std::unique_ptr<Kv> store = below().add_partition(env);
-    return store ? std::make_unique<UncachedReader>(std::move(store), has_dirty_rows_) : nullptr;
+    return store ? std::make_unique<UncachedView>(std::move(store), kept_) : nullptr;
   }
 
  private:
   void keep(const KvBatch& batch) {
-    *has_dirty_rows_ = true;
-    if (dirty_.use_count() > 1) dirty_ = std::make_shared<DirtyRows>(*dirty_);
-    const u64 before = dirty_bytes_;
+    const std::lock_guard lock(kept_->lock);
+    kept_->has_any = true;
+    const u64 before = kept_->bytes;
     for (const KvBatch::Op& op : batch.ops()) {
-      auto at = dirty_->find(SearchedKey(op.key));
-      if (at == dirty_->end()) {
-        at = dirty_->emplace(op.key, std::nullopt).first;
-        dirty_bytes_ += op.key.size();
+      auto at = kept_->rows.find(SearchedKey(op.key));
+      if (at == kept_->rows.end()) {
+        at = kept_->rows.emplace(op.key, std::nullopt).first;
+        kept_->bytes += op.key.size();
       }
-      dirty_bytes_ = dirty_bytes_ - value_bytes(at->second) + op.value.size();
+      kept_->bytes = kept_->bytes - value_bytes(at->second) + op.value.size();
       at->second = op.kind == KvBatch::Op::Kind::put ? CachedRow(op.value) : std::nullopt;
     }
-    *reserved_ += dirty_bytes_ - before;
+    *kept_->reserved += kept_->bytes - before;
   }
 
   bool finds_disk_full(const Result<void>& written) const {
     if (written || written.error().code != Errc::no_space) return false;
-    *disk_full_ = true;
+    *kept_->disk_full = true;
     return true;
   }
 
+  // These two need the lock.
   Result<void> write_back_unless_full() const {
-    if (*disk_full_) return {};
+    if (*kept_->disk_full) return {};
     Result<void> written = write_back();
     return finds_disk_full(written) ? Result<void>() : written;
   }
-
   Result<void> write_back() const {
-    if (!*has_dirty_rows_) return {};
-    TRY(below().write(batch_of_dirty(*dirty_)));
-    dirty_ = std::make_shared<DirtyRows>();
-    *reserved_ -= std::exchange(dirty_bytes_, 0);
-    *has_dirty_rows_ = false;
+    if (!kept_->has_any) return {};
+    TRY(below().write(batch_of_dirty(kept_->rows)));
+    kept_->rows.clear();
+    *kept_->reserved -= std::exchange(kept_->bytes, 0);
+    kept_->has_any = false;
     return {};
   }
 
-  const detail::DiskFull disk_full_;
-  const std::shared_ptr<std::atomic<u64>> reserved_;
-  const std::shared_ptr<std::atomic<bool>> has_dirty_rows_ = std::make_shared<std::atomic<bool>>(false);
-  mutable std::shared_ptr<DirtyRows> dirty_ = std::make_shared<DirtyRows>();  // as in RowCache
-  mutable u64 dirty_bytes_ = 0;
-  mutable u64 skipped_ = 0;
+  const std::shared_ptr<KeptRows> kept_;
 };
 
 }  // namespace
 
 std::unique_ptr<Kv> detail::make_uncached_view(std::unique_ptr<Kv> below, DiskFull disk_full,
                                                std::shared_ptr<std::atomic<u64>> reserved) {
-  return std::make_unique<UncachedView>(std::move(below), std::move(disk_full), std::move(reserved));
+  return std::make_unique<UncachedView>(
+      std::move(below), std::make_shared<KeptRows>(std::move(disk_full), std::move(reserved)));
 }
 
 std::unique_ptr<Kv> with_row_cache(std::unique_ptr<Kv> below, RowCacheOptions options) {

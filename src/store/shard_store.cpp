@@ -161,9 +161,8 @@ class PlacedShards final : public ShardStore {
                                                  capacity_bytes()));
     const Writing writing(in_use_, key, bytes);
     data.insert(data.begin(), std::move(strip.head));
-    const PutOptions how{strip.is_rewrite ? runtime::Lifetime::rewritten : runtime::Lifetime::fresh,
-                         strip.writer};
-    co_await place_->put(info, std::move(data), how);
+    co_await place_->put(info, std::move(data),
+                         strip.is_rewrite ? runtime::Lifetime::rewritten : runtime::Lifetime::fresh);
     if (replaces) close(key);
     co_return Result<void>();
   }
@@ -201,6 +200,8 @@ class PlacedShards final : public ShardStore {
   void limit_to_free(u64 bytes) override { bytes_there_ = used_bytes() + bytes; }
   DirectoryStats directory_stats() const override { return place_->stats(); }
   SharedDisks shared() const override { return {index_.shared()}; }
+  Kv* index() const override { return &index_.shared()->kv; }
+  void invalidate_index(const Error& why) override { index_.note_failure(why); }
   void stop_sharing() override { index_.shared()->close(); }
 
   Task<void> stop() override {

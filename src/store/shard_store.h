@@ -38,8 +38,6 @@ struct PreparedStrip {
   std::vector<Buffer> data;
   Buffer head;
   bool is_rewrite = false;  // see ShardStore::rewrite()
-  // The reactor on whose ring the bytes should go to the disk. Null: the store's.
-  runtime::IoReactor* writer = nullptr;
 };
 
 class Kv;
@@ -47,8 +45,8 @@ class SharedStrips;
 
 inline constexpr runtime::Duration kIndexCheckWait = std::chrono::seconds(1);
 struct StripIndexOptions {
-  // Must outlive the store. For a StripReader it must have no caches: store/kv_uncached.h. nullptr: a new
-  // index in memory.
+  // Must outlive the store. For other reactors to read it, it must have no caches: store/kv_uncached.h.
+  // nullptr: a new index in memory.
   Kv* kv = nullptr;
   DeviceId device{};
   // How long opening waits for the check of an existing index. The rest of it runs in the background.
@@ -70,7 +68,6 @@ runtime::Task<Result<void>> forget_other_disks(runtime::Env& env, Kv& kv, std::v
 
 // The disks of one node, whose indexes share a Kv.
 using SharedDisks = std::vector<std::shared_ptr<SharedStrips>>;
-Kv* index_of(const SharedDisks& disks);  // null without any
 // The positions of the disks that may have this strip. `kv`: any view of their index.
 Result<std::vector<std::size_t>> disks_to_ask(const Kv& kv, const SharedDisks& disks, const ShardKey& key);
 
@@ -134,6 +131,12 @@ class ShardStore {
   }
   // One for each disk, for store/strip_reader.h. Any reactor may call it.
   virtual SharedDisks shared() const { return {}; }
+  // This reactor's view of the index of those disks. Null without any.
+  virtual Kv* index() const { return nullptr; }
+  // Another reactor has failed to read the index, so the disk is out of use.
+  virtual void invalidate_index(const Error& /*why*/) {}
+  // The same store, for the reactor of `env`, which calls this. Null: it serves only one (store/drive.h).
+  virtual std::unique_ptr<ShardStore> view_for(runtime::Env& /*env*/) const { return nullptr; }
   // From now on, only read() and its like read this store.
   virtual void stop_sharing() {}
 };

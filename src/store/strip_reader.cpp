@@ -19,7 +19,7 @@ class IndexedStripReader final : public StripReader {
  public:
   IndexedStripReader(runtime::Env& env, const ShardStore& store)
       : env_(env), owner_(env), shared_(store.shared()) {
-    if (!shared_.empty()) index_ = index_of(shared_)->add_partition(env);
+    if (!shared_.empty()) index_ = store.index()->add_partition(env);
     if (!index_) return;
     index_->set_cached_only(true);
     for (const std::shared_ptr<SharedStrips>& disk : shared_) disks_.push_back({disk, disk->files_reader()});
@@ -43,8 +43,6 @@ class IndexedStripReader final : public StripReader {
     }
     co_return bytes;
   }
-
-  Task<void> warm(ShardKey key) override { (void)co_await locate(key).result(); }
 
  private:
   static constexpr u64 kCacheBytes = 4_MiB, kEntryCost = 256;

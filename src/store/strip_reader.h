@@ -14,8 +14,6 @@ class StripReader {
   // As ShardStore::read(), or read_unverified() without `verifies`. An error proves nothing about the strip:
   // ask the store.
   virtual runtime::Task<Result<Buffer>> read(ShardKey key, u32 offset, u32 length, bool verifies) = 0;
-  // Looks the key up, so that the store's own lookup finds the index's blocks in memory.
-  virtual runtime::Task<void> warm(ShardKey key) = 0;
 };
 
 }  // namespace claudefs::store

@@ -41,12 +41,12 @@ runtime::Task<Result<RangeSums>> sum_strips(runtime::Env& env, const ShardStore&
   bool has_sums = !disks.empty();
   for (const std::shared_ptr<SharedStrips>& disk : disks) {
     if (!disk->is_readable()) continue;
-    has_sums &= disk->is_summarized() && &disk->kv == &disks.front()->kv;
+    has_sums &= disk->is_summarized();
     devices.push_back(disk->device);
   }
   if (!has_sums) co_return fail(Errc::unsupported, "the strip index has no sums yet");
-  const std::shared_ptr<const Kv> rows = disks.front()->kv.snapshot();
-  if (rows == nullptr) co_return read_sums(disks.front()->kv, devices, within, bits);
+  const std::shared_ptr<const Kv> rows = store.index()->snapshot();
+  if (rows == nullptr) co_return read_sums(*store.index(), devices, within, bits);
   const auto sums = std::make_shared<Result<RangeSums>>();
   std::function<void()> work = [=] { *sums = read_sums(*rows, devices, within, bits); };
   co_await runtime::disk_readers(env).run(std::move(work));

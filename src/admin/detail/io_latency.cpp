@@ -5,6 +5,7 @@
 #include "admin/metrics.h"
 #include "runtime/block_device.h"
 #include "runtime/direct_file.h"
+#include "runtime/layered_env.h"
 #include "runtime/reactors.h"
 #include "runtime/shared_file.h"
 
@@ -19,51 +20,49 @@ constexpr std::size_t kMaxTimedRequestBytes = 1 << 20;  // larger requests measu
 
 u64 microseconds_of(runtime::Duration time) { return static_cast<u64>(time.count() / 1000); }
 
+template <class T>
+Task<Result<T>> time_in(LatencyWindow& window, runtime::Env& env, Task<Result<T>> operation,
+                        std::string_view name) {
+  return window.time_on(runtime::reactors_of(env).own_index(), &env.executor(), std::move(operation), name);
+}
+
 class TimedSharedFile final : public runtime::SharedFile {
  public:
-  TimedSharedFile(runtime::SharedFilePtr file, IoMonitor::DiskWindows& disk, bool is_direct)
-      : file_(std::move(file)), disk_(disk), is_direct_(is_direct) {}
+  TimedSharedFile(runtime::SharedFilePtr file, IoMonitor::DiskWindows& disk)
+      : file_(std::move(file)), disk_(disk) {}
   Task<Result<std::size_t>> read_at(runtime::Env& env, u64 offset, MutableByteSpan into) const override {
-    return disk_.read.time_on(runtime::reactors_of(env).own_index(), &env.executor(),
-                              file_->read_at(env, offset, into), "disk read");
-  }
-  Task<Result<void>> write_at(runtime::Env& env, u64 offset, std::vector<Buffer> pieces,
-                              runtime::BlockDevice::WriteOptions options) const override {
-    Task<Result<void>> write = file_->write_at(env, offset, std::move(pieces), options);
-    if (!is_direct_) return write;
-    return disk_.write.time_on(runtime::reactors_of(env).own_index(), &env.executor(), std::move(write),
-                               "disk write");
+    return time_in(disk_.read, env, file_->read_at(env, offset, into), "disk read");
   }
 
  private:
   const runtime::SharedFilePtr file_;
   IoMonitor::DiskWindows& disk_;
-  const bool is_direct_;
 };
 
 // Buffered writes are not timed: they end in the page cache, and the flush takes their time.
 class TimedFile : public runtime::File {
  public:
-  TimedFile(std::unique_ptr<runtime::File> file, IoMonitor::DiskWindows& disk)
-      : file_(std::move(file)), disk_(disk) {}
+  TimedFile(runtime::Env& env, std::unique_ptr<runtime::File> file, IoMonitor::DiskWindows& disk)
+      : env_(env), file_(std::move(file)), disk_(disk) {}
   Task<Result<std::size_t>> read_at(u64 offset, MutableByteSpan into) override {
-    return disk_.read.time(file_->read_at(offset, into), "disk read");
+    return time_in(disk_.read, env_, file_->read_at(offset, into), "disk read");
   }
   Task<Result<void>> write_at(u64 offset, std::vector<Buffer> pieces) override {
     Task<Result<void>> write = file_->write_at(offset, std::move(pieces));
     if (!is_direct_) return write;
-    return disk_.write.time(std::move(write), "disk write");
+    return time_in(disk_.write, env_, std::move(write), "disk write");
   }
-  Task<Result<void>> flush() override { return disk_.flush.time(file_->flush(), "disk flush"); }
+  Task<Result<void>> flush() override { return time_in(disk_.flush, env_, file_->flush(), "disk flush"); }
   Task<Result<void>> flush_and_drop_cache() override { return file_->flush_and_drop_cache(); }
   Task<Result<void>> write_durably_at(u64 offset, std::vector<Buffer> pieces) override {
-    return disk_.flush.time(file_->write_durably_at(offset, std::move(pieces)), "disk write");
+    return time_in(disk_.flush, env_, file_->write_durably_at(offset, std::move(pieces)), "disk write");
   }
   Task<Result<void>> allocate(u64 size) override { return file_->allocate(size); }
   Task<Result<void>> truncate(u64 size) override { return file_->truncate(size); }
   Task<Result<u64>> size() override { return file_->size(); }
 
  protected:
+  runtime::Env& env_;
   const std::unique_ptr<runtime::File> file_;
   IoMonitor::DiskWindows& disk_;
   bool is_direct_ = false;
@@ -87,7 +86,7 @@ class TimedDirectFile : public TimedFile, public runtime::DirectFile, public run
   Task<Result<bool>> is_at_its_path() override { return direct().is_at_its_path(); }
   runtime::SharedFilePtr share() override {
     runtime::SharedFilePtr shared = runtime::share(*file_);
-    return shared ? std::make_shared<TimedSharedFile>(std::move(shared), disk_, is_direct_) : nullptr;
+    return shared ? std::make_shared<TimedSharedFile>(std::move(shared), disk_) : nullptr;
   }
 
  private:
@@ -99,14 +98,14 @@ class TimedBlockDevice final : public TimedDirectFile, public runtime::BlockDevi
   using TimedDirectFile::TimedDirectFile;
   Limits limits() const override { return device_.limits(); }
   Task<Result<void>> write(u64 offset, std::vector<Buffer> pieces, WriteOptions options) override {
-    return disk_.write.time(device_.write(offset, std::move(pieces), options), "disk write");
+    return time_in(disk_.write, env_, device_.write(offset, std::move(pieces), options), "disk write");
   }
   Task<Result<void>> write_atomically(u64 offset, Buffer bytes) override {
-    return disk_.flush.time(device_.write_atomically(offset, std::move(bytes)), "disk write");
+    return time_in(disk_.flush, env_, device_.write_atomically(offset, std::move(bytes)), "disk write");
   }
   Task<Result<std::vector<runtime::Zone>>> zones() override { return device_.zones(); }
   Task<Result<u64>> append(u64 zone_start, std::vector<Buffer> pieces, runtime::Lifetime lifetime) override {
-    return disk_.write.time(device_.append(zone_start, std::move(pieces), lifetime), "disk write");
+    return time_in(disk_.write, env_, device_.append(zone_start, std::move(pieces), lifetime), "disk write");
   }
   Task<Result<void>> manage_zone(u64 zone_start, runtime::ZoneAction action) override {
     return device_.manage_zone(zone_start, action);
@@ -116,7 +115,10 @@ class TimedBlockDevice final : public TimedDirectFile, public runtime::BlockDevi
   runtime::BlockDevice& device_ = dynamic_cast<runtime::BlockDevice&>(*file_);
 };
 
-class TimedEnv final : public runtime::Env, public runtime::Disk, public runtime::BlockDevices {
+class TimedEnv final : public runtime::Env,
+                       public runtime::Disk,
+                       public runtime::BlockDevices,
+                       public runtime::LayeredEnv {
  public:
   TimedEnv(runtime::Env& env, std::deque<IoMonitor::DiskWindows>& disks) : env_(env), disks_(disks) {}
   runtime::Executor& executor() override { return env_.executor(); }
@@ -124,6 +126,9 @@ class TimedEnv final : public runtime::Env, public runtime::Disk, public runtime
   runtime::Offload& offload() override { return env_.offload(); }
   runtime::Network& network() override { return env_.network(); }
   runtime::Disk& disk() override { return *this; }
+  runtime::Env& layer_over(runtime::IoReactor& reactor) override {
+    return *layers_.emplace_back(std::make_unique<TimedEnv>(reactor.env(), disks_));
+  }
   void disable(runtime::DeviceFeatures features) override { devices().disable(features); }
   const runtime::DeviceStatus* status(const std::string& path) const override {
     return devices().status(path);
@@ -147,10 +152,10 @@ class TimedEnv final : public runtime::Env, public runtime::Disk, public runtime
     std::unique_ptr<runtime::File> file = co_await env_.disk().open(std::move(path), mode);
     if (disk == nullptr) co_return std::move(file);
     if (dynamic_cast<runtime::BlockDevice*>(file.get()) != nullptr)
-      co_return std::make_unique<TimedBlockDevice>(std::move(file), *disk);
+      co_return std::make_unique<TimedBlockDevice>(env_, std::move(file), *disk);
     if (dynamic_cast<runtime::DirectFile*>(file.get()) != nullptr)
-      co_return std::make_unique<TimedDirectFile>(std::move(file), *disk);
-    co_return std::make_unique<TimedFile>(std::move(file), *disk);
+      co_return std::make_unique<TimedDirectFile>(env_, std::move(file), *disk);
+    co_return std::make_unique<TimedFile>(env_, std::move(file), *disk);
   }
   Task<Result<void>> remove(std::string path) override { return env_.disk().remove(std::move(path)); }
   Task<Result<void>> rename(std::string from, std::string to) override {
@@ -171,6 +176,7 @@ class TimedEnv final : public runtime::Env, public runtime::Disk, public runtime
 
   runtime::Env& env_;
   std::deque<IoMonitor::DiskWindows>& disks_;
+  std::vector<std::unique_ptr<TimedEnv>> layers_;
 };
 
 class TimedHttp final : public runtime::Http {
@@ -246,7 +252,7 @@ IoMonitor::IoMonitor(runtime::Env& env, const std::vector<std::string>& director
     disks_.push_back({directory,
                       {env.executor(), kDiskWindow, runtime::reactors_of(env).count()},
                       {env.executor(), kDiskWindow, runtime::reactors_of(env).count()},
-                      {env.executor(), kDiskWindow}});
+                      {env.executor(), kDiskWindow, runtime::reactors_of(env).count()}});
 }
 IoMonitor::~IoMonitor() = default;
 

@@ -67,26 +67,22 @@ TEST_F(IoLatencyTest, ChargesTheInnermostDeviceAndKeepsFilesDirect) {
     EXPECT_EQ(disk.flush.median_us != 0, disk.directory == "/data/fast") << disk.directory;
 }
 
-runtime::Task<Result<void>> write_thrice(runtime::Env* env, std::string path, bool is_direct,
-                                         bool is_shared) {
+runtime::Task<Result<void>> write_thrice(runtime::Env* env, std::string path, bool is_direct) {
   const auto file = co_await env->disk().open(path, runtime::OpenMode::create);
   if (is_direct) co_await dynamic_cast<runtime::DirectFile&>(*file).go_direct();
-  const runtime::SharedFilePtr shared = runtime::share(*file);
   Buffer block = Buffer::allocate(4096, 4096);
   std::ranges::fill(block.mutable_span(), std::byte{1});
   const std::vector<Buffer> pieces(1, block);
-  for (int i = 0; i < 3; ++i)
-    co_await (is_shared ? shared->write_at(*env, 0, pieces, {}) : file->write_at(0, pieces));
+  for (int i = 0; i < 3; ++i) co_await file->write_at(0, pieces);
   co_return Result<void>();
 }
 
 TEST_F(IoLatencyTest, TimesOnlyTheWritesThatReachTheDisk) {
-  for (const bool is_direct : {false, true})
-    for (const bool is_shared : {false, true}) {
-      IoMonitor monitor(node, {"disk"});
-      ASSERT_TRUE(sim::run(world, node, write_thrice(&monitor.env(), "disk", is_direct, is_shared)).value());
-      EXPECT_EQ(monitor.recent().write(0).median_us != 0, is_direct) << is_shared;
-    }
+  for (const bool is_direct : {false, true}) {
+    IoMonitor monitor(node, {"disk"});
+    ASSERT_TRUE(sim::run(world, node, write_thrice(&monitor.env(), "disk", is_direct)).value());
+    EXPECT_EQ(monitor.recent().write(0).median_us != 0, is_direct);
+  }
 }
 
 }  // namespace

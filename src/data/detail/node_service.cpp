@@ -68,8 +68,8 @@ struct Core {
         reader(parts.env, nodes, /*verify_stored=*/true),
         throttle(parts.env, parts.admit_background, limits.throttle),
         cold{parts.object_store, parts.tier, parts.cluster},
-        data_disk(parts.env, parts.two_devices ? "its data device" : "it"),
-        fast_disk(parts.env, "its fast device"),
+        data_disk(parts.two_devices ? "its data device" : "it"),
+        fast_disk("its fast device"),
         background{parts.env,
                    parts.router,
                    nodes,
@@ -313,11 +313,11 @@ DataFigures figures_of(const Core& core) {
 
 class FurtherService final : public LeaderService {
  public:
-  FurtherService(const NodeService::Parts& parts, NodeLimits limits, net::Dispatcher& dispatcher,
-                 Handlers& main)
+  FurtherService(const NodeService::Parts& parts, NodeLimits limits, const StripServer& main)
       : limits_(std::move(limits)),
         core_(std::make_shared<Core>(parts, limits_)),
-        strips_({parts.env, parts.methods, dispatcher, core_->throttle, parts.shards, main}) {
+        shards_(parts.shards.view_for(parts.env)),
+        strips_(main, parts.env, parts.methods, *shards_, core_->throttle) {
     add_leader_work(parts, core_);
   }
   ~FurtherService() override { core_->background.stopping = true; }
@@ -336,6 +336,7 @@ class FurtherService final : public LeaderService {
  private:
   const NodeLimits limits_;
   CorePtr core_;
+  const std::unique_ptr<store::ShardStore> shards_;
   StripServer strips_;
 };
 
@@ -351,7 +352,8 @@ class NodeServiceImpl final : public NodeService {
                    parts.two_devices ? core_->fast_disk : core_->data_disk, core_->data_disk, core_->throttle,
                    parts.self}),
         sweeper_(core_->background, parts.journal, parts.shards),
-        scrubber_(core_->background, handlers_, parts.journal, parts.shards, parts.scrub_every, parts.files),
+        scrubber_(core_->background, handlers_.strips(), parts.journal, parts.shards, parts.scrub_every,
+                  parts.files),
         stored_reader_(core_->background, core_->cold, scope_),
         stopped_(parts.env.executor()),
         scope_(parts.env.executor()) {
@@ -394,11 +396,13 @@ class NodeServiceImpl final : public NodeService {
   void take_out_disk(store::DeviceClass device, std::string why) override {
     (device == store::DeviceClass::fast ? core_->fast_disk : core_->data_disk).take_out(std::move(why));
   }
-  bool writers_need_space() const override { return handlers_.space().has_writers() && refuses_writes(); }
+  bool writers_need_space() const override {
+    return handlers_.strips().space().has_writers() && refuses_writes();
+  }
   DataFigures figures() const override { return figures_of(*core_); }
   void observe(const cluster::ClusterMap& map) override { core_->watch.observe(map, env_.now()); }
-  std::unique_ptr<LeaderService> extend(Parts parts, net::Dispatcher& dispatcher) override {
-    return std::make_unique<FurtherService>(parts, limits_, dispatcher, handlers_);
+  std::unique_ptr<LeaderService> extend(Parts parts) override {
+    return std::make_unique<FurtherService>(parts, limits_, handlers_.strips());
   }
   ScrubReply scrub(Scrub message) override {
     if (message.begin) scrubber_.begin_now();
@@ -413,7 +417,7 @@ class NodeServiceImpl final : public NodeService {
 
  private:
   bool refuses_writes() const {
-    return handlers_.space().blocks_a_writer() || is_cluster_full(router_.map());
+    return handlers_.strips().space().blocks_a_writer() || is_cluster_full(router_.map());
   }
   void alert_if_full(std::vector<cluster::Alert>& out) const {
     if (refuses_writes())

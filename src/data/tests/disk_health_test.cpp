@@ -13,7 +13,7 @@ namespace disk_health_test {
 struct Rig {
   sim::World world{1};
   sim::Node& node = world.add_node("n");
-  DiskHealth health{node};
+  DiskHealth health;
 };
 Error damage(std::size_t place) {
   return {Errc::corrupt, fmt::format("block {} of a shard is damaged", place)};
@@ -21,25 +21,25 @@ Error damage(std::size_t place) {
 
 TEST(DiskHealth, one_damaged_place_is_one_however_often_it_is_read) {
   Rig rig;
-  for (int i = 0; i < 100; ++i) rig.health.note_read(damage(7));
+  for (int i = 0; i < 100; ++i) rig.health.note_read(damage(7), rig.node.now());
   EXPECT_TRUE(rig.health.sound());
-  for (std::size_t i = 0; i < DiskHealth::kDamages - 1; ++i) rig.health.note_read(damage(i));
+  for (std::size_t i = 0; i < DiskHealth::kDamages - 1; ++i) rig.health.note_read(damage(i), rig.node.now());
   EXPECT_TRUE(rig.health.sound());
-  rig.health.note_read(damage(100));
+  rig.health.note_read(damage(100), rig.node.now());
   EXPECT_FALSE(rig.health.sound());
 }
 
 TEST(DiskHealth, what_is_long_past_does_not_count) {
   Rig rig;
   for (std::size_t i = 0; i < 3 * DiskHealth::kDamages; ++i) {
-    rig.health.note_read(damage(i));
+    rig.health.note_read(damage(i), rig.node.now());
     rig.world.run_for(DiskHealth::kWithin / 10);
   }
   EXPECT_TRUE(rig.health.sound());
   for (std::size_t i = 0; i < DiskHealth::kReadErrors - 1; ++i)
-    rig.health.note_read({Errc::io_error, "a read failed"});
+    rig.health.note_read({Errc::io_error, "a read failed"}, rig.node.now());
   EXPECT_TRUE(rig.health.sound());
-  rig.health.note_read({Errc::io_error, "a read failed"});
+  rig.health.note_read({Errc::io_error, "a read failed"}, rig.node.now());
   EXPECT_FALSE(rig.health.sound());
 }
 
@@ -53,7 +53,7 @@ TEST(DiskHealth, one_failed_write_is_enough_and_a_refusal_is_none) {
 
 TEST(DiskHealth, of_two_disks_it_says_which) {
   Rig rig;
-  DiskHealth fast(rig.node, "its fast device");
+  DiskHealth fast("its fast device");
   fast.note_write({Errc::io_error, "write journal/1: EIO"});
   EXPECT_EQ(fast.fault(), "its fast device failed a write: write journal/1: EIO");
   rig.health.note_write({Errc::io_error, "EIO"});

@@ -148,7 +148,7 @@ class MemoryShardStore final : public store::ShardStore {
 };
 
 struct FakeNode {
-  explicit FakeNode(runtime::Env& env) : journal(env), shards(env), disk(env), throttle(env) {}
+  explicit FakeNode(runtime::Env& env) : journal(env), shards(env), throttle(env) {}
   u64 incarnation = 1;
   std::string disk_fault;
   bool down = false;    // refuses connections

@@ -113,6 +113,7 @@ Task<bool> transfer_all(DevicePtr device, std::vector<Task<Result<u64>>> command
   }
   if (device->common->errors_in_a_row != 0) device->common->errors_in_a_row = 0;
   device->count(kNvmePassthrough, bytes);
+  device->ring.count(bytes);
   co_return true;
 }
 
@@ -236,26 +237,15 @@ Task<void> try_nvme_commands(DevicePtr device) {
 
 class SharedDeviceFile final : public SharedFile {
  public:
-  explicit SharedDeviceFile(const OpenDevice& device)
-      : file_(device.file.opened()), common_(device.common), counted_(device.ring.shared_bytes) {}
+  explicit SharedDeviceFile(const OpenDevice& device) : file_(device.file.opened()), common_(device.common) {}
   Task<Result<std::size_t>> read_at(Env& env, u64 offset, MutableByteSpan into) const override {
-    return read_device(here(env, into.size()), offset, into);
-  }
-  Task<Result<void>> write_at(Env& env, u64 offset, std::vector<Buffer> pieces,
-                              BlockDevice::WriteOptions options) const override {
-    DevicePtr device = here(env, size_of_pieces(pieces));
-    return write_device(std::move(device), offset, std::move(pieces), options);
+    DiskRing& ring = ring_of(env);
+    return read_device(DevicePtr(new OpenDevice{ring, UringFile(ring, file_), common_}), offset, into);
   }
 
  private:
-  DevicePtr here(Env& env, u64 bytes) const {
-    DiskRing& ring = ring_for_transfer(env, *counted_, bytes);
-    return DevicePtr(new OpenDevice{ring, UringFile(ring, file_), common_});
-  }
-
   const UringFile::Opened file_;
   const std::shared_ptr<ProbedDevice> common_;
-  const std::shared_ptr<SharedFileBytes> counted_;
 };
 
 class DeviceFile final : public File, public DirectFile, public BlockDevice, public ShareableFile {

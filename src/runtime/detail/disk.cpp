@@ -85,22 +85,35 @@ Task<Result<std::unique_ptr<File>>> UringDisk::open(std::string path, OpenMode m
   if (got < 0) co_return fail_errno(-got, "open " + path);
   if (struct stat about{};
       mode == OpenMode::read_write && ::fstat(got, &about) == 0 && S_ISBLK(about.st_mode))
-    co_return co_await open_device_file(ring_, Descriptor(got), path, disabled_, devices_[path]).result();
+    co_return co_await open_device(Descriptor(got), path).result();
   co_return std::unique_ptr<File>(new UringFile(ring_, Descriptor(got), std::move(path)));
 }
 
+Task<Result<std::unique_ptr<File>>> UringDisk::open_device(Descriptor file, std::string path) {
+  std::unique_lock lock(all_.lock);
+  const DeviceFeatures disabled = all_.disabled;
+  std::shared_ptr<SharedDeviceStatus> status = all_.devices[path];
+  lock.unlock();
+  auto device = co_await open_device_file(ring_, std::move(file), path, disabled, status).result();
+  lock.lock();
+  all_.devices[path] = std::move(status);
+  co_return device;
+}
+
+void UringDisk::disable(DeviceFeatures features) {
+  const std::lock_guard lock(all_.lock);
+  all_.disabled = features;
+}
+
 const DeviceStatus* UringDisk::status(const std::string& path) const {
-  const auto found = devices_.find(path);
-  if (found == devices_.end() || !found->second) return nullptr;
+  const std::lock_guard all_lock(all_.lock);
+  const auto found = all_.devices.find(path);
+  if (found == all_.devices.end() || !found->second) return nullptr;
   const std::lock_guard lock(found->second->lock);
   return &(copies_[path] = found->second->status);
 }
 
-DiskRing& ring_for_transfer(Env& env, SharedFileBytes& counted, u64 bytes) {
-  Reactors& reactors = reactors_of(env);
-  counted.add(reactors.own_index(), bytes);
-  return dynamic_cast<UringDisk&>(reactors.own().env().disk()).ring();
-}
+DiskRing& ring_of(Env& env) { return dynamic_cast<UringDisk&>(reactors_of(env).own().env().disk()).ring(); }
 
 Task<Result<void>> UringDisk::remove(std::string path) {
   const PathAt at = pinned_at(path);
@@ -185,5 +198,5 @@ Task<Result<DiskSpace>> UringDisk::space(std::string path) {
 }  // namespace claudefs::runtime::detail
 
 claudefs::u64 claudefs::runtime::io_reactor_bytes(const Disk& disk) {
-  return dynamic_cast<const detail::UringDisk&>(disk).ring().shared_bytes->sum();
+  return dynamic_cast<const detail::UringDisk&>(disk).ring().counted.sum();
 }

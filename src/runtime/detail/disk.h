@@ -11,9 +11,18 @@ namespace claudefs::runtime::detail {
 
 DiskSpace space_of(const struct statvfs& about, bool is_root);
 
+// What the disks of all reactors of a process share.
+struct ProcessDisks {
+  FurtherDiskBytes bytes;
+  std::mutex lock;  // for the rest
+  DeviceFeatures disabled;
+  std::map<std::string, std::shared_ptr<SharedDeviceStatus>> devices;  // by path
+};
+
 class UringDisk final : public Disk, public BlockDevices {
  public:
-  UringDisk(UringLoop& loop, Offload& offload) : ring_{loop, offload} {}
+  UringDisk(UringLoop& loop, Offload& offload, unsigned reactor, ProcessDisks& all)
+      : ring_{loop, offload, reactor, all.bytes}, all_(all) {}
   Task<Result<std::unique_ptr<File>>> open(std::string path, OpenMode mode) override;
   Task<Result<void>> remove(std::string path) override;
   Task<Result<void>> rename(std::string from, std::string to) override;
@@ -21,18 +30,19 @@ class UringDisk final : public Disk, public BlockDevices {
   Task<Result<std::vector<std::string>>> list(std::string path) override;
   Task<Result<void>> sync_directory(std::string path) override;
   Task<Result<DiskSpace>> space(std::string path) override;
-  void disable(DeviceFeatures features) override { disabled_ = features; }
+  void disable(DeviceFeatures features) override;
   const DeviceStatus* status(const std::string& path) const override;
   DiskRing& ring() { return ring_; }
   const DiskRing& ring() const { return ring_; }
 
  private:
+  Task<Result<std::unique_ptr<File>>> open_device(Descriptor file, std::string path);
+
   DiskRing ring_;
+  ProcessDisks& all_;
   UringLoop& loop_ = ring_.loop;
   Offload& offload_ = ring_.offload;
-  DeviceFeatures disabled_;
-  std::map<std::string, std::shared_ptr<SharedDeviceStatus>> devices_;  // by path
-  mutable std::map<std::string, DeviceStatus> copies_;                  // that status() has returned
+  mutable std::map<std::string, DeviceStatus> copies_;  // that status() has returned
 };
 
 }  // namespace claudefs::runtime::detail

@@ -48,31 +48,24 @@ AlignedPart aligned_part(const std::vector<Buffer>& pieces) {
 
 class SharedUringFile final : public SharedFile {
  public:
-  SharedUringFile(UringFile::Opened file, std::shared_ptr<SharedFileBytes> counted)
-      : file_(std::move(file)), counted_(std::move(counted)) {}
+  explicit SharedUringFile(UringFile::Opened file) : file_(std::move(file)) {}
   Task<Result<std::size_t>> read_at(Env& env, u64 offset, MutableByteSpan into) const override {
-    return UringFile(ring_for_transfer(env, *counted_, into.size()), file_).read_at(offset, into);
-  }
-  Task<Result<void>> write_at(Env& env, u64 offset, std::vector<Buffer> pieces,
-                              BlockDevice::WriteOptions /*options*/) const override {
-    UringFile here(ring_for_transfer(env, *counted_, size_of_pieces(pieces)), file_);
-    return here.write_at(offset, std::move(pieces));
+    return UringFile(ring_of(env), file_).read_at(offset, into);
   }
 
  private:
   const UringFile::Opened file_;
-  const std::shared_ptr<SharedFileBytes> counted_;
 };
 }  // namespace
 
-SharedFilePtr UringFile::share() {
-  return std::make_shared<SharedUringFile>(opened(), state_->ring.shared_bytes);
-}
+SharedFilePtr UringFile::share() { return std::make_shared<SharedUringFile>(opened()); }
 
 Task<Result<std::size_t>> UringFile::read_at(u64 offset, MutableByteSpan into) {
+  state_->ring.count(into.size());
   return do_read(state_, offset, into);
 }
 Task<Result<void>> UringFile::write_at(u64 offset, std::vector<Buffer> pieces) {
+  state_->ring.count(size_of_pieces(pieces));
   return write_plainly(state_, offset, std::move(pieces));
 }
 Task<Result<void>> UringFile::write_durably_at(u64 offset, std::vector<Buffer> pieces) {

@@ -9,11 +9,11 @@
 
 namespace claudefs::runtime::detail {
 
-// The bytes that other reactors have moved through one reactor's shared files.
-class SharedFileBytes {
+// The bytes of disk I/O that the further reactors of a process have submitted.
+class FurtherDiskBytes {
  public:
   void add(unsigned reactor, u64 bytes) {
-    cells_[reactor % cells_.size()].bytes.fetch_add(bytes, std::memory_order_relaxed);
+    if (reactor != 0) cells_[reactor % cells_.size()].bytes.fetch_add(bytes, std::memory_order_relaxed);
   }
   u64 sum() const {
     u64 out = 0;
@@ -29,12 +29,14 @@ class SharedFileBytes {
 };
 
 struct DiskRing {
+  void count(u64 bytes) const { counted.add(reactor, bytes); }
+
   UringLoop& loop;
   Offload& offload;  // for blocking system calls
-  std::shared_ptr<SharedFileBytes> shared_bytes = std::make_shared<SharedFileBytes>();
+  unsigned reactor;
+  FurtherDiskBytes& counted;
 };
 
-// That of the reactor of `env`, for a transfer of `bytes` through a shared file.
-DiskRing& ring_for_transfer(Env& env, SharedFileBytes& counted, u64 bytes);
+DiskRing& ring_of(Env& env);
 
 }  // namespace claudefs::runtime::detail

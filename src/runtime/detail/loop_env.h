@@ -17,7 +17,7 @@ class LoopEnv final : public Env {
         pool_(loop, set.workers()),
         system_calls_(loop, set.system_calls()),
         network_(loop, system_calls_, set, own, index),
-        disk_(loop, system_calls_),
+        disk_(loop, system_calls_, index, set.disks()),
         set_(set) {}
 
   UringLoop& executor() override { return loop_; }

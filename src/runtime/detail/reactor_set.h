@@ -4,6 +4,7 @@
 #include <atomic>
 #include <mutex>
 
+#include "runtime/detail/disk.h"
 #include "runtime/detail/io_thread.h"
 #include "runtime/detail/offload_pool.h"
 
@@ -26,9 +27,11 @@ class ReactorSet {
   const std::shared_ptr<WorkerThreads>& workers() const { return workers_; }
   const std::shared_ptr<WorkerThreads>& system_calls() const { return system_calls_; }
   std::shared_ptr<WorkerThreads> disk_readers();  // starts them if necessary
+  ProcessDisks& disks() { return disks_; }
 
  private:
   UringLoop& main_;
+  ProcessDisks disks_;
   std::shared_ptr<WorkerThreads> workers_;
   std::shared_ptr<WorkerThreads> system_calls_;  // so that a hung disk or name server delays no computation
   std::mutex lock_;

@@ -47,11 +47,6 @@ class SimFile::ForAllReactors final : public SharedFile {
     Owner(env).check();
     return do_read(state_, offset, into);
   }
-  Task<Result<void>> write_at(Env& env, u64 offset, std::vector<Buffer> pieces,
-                              BlockDevice::WriteOptions /*options*/) const override {
-    Owner(env).check();
-    return do_write(state_, offset, std::move(pieces));
-  }
 
  private:
   Shared state_;

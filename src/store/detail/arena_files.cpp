@@ -59,11 +59,10 @@ u32 ArenaFiles::end_of_units(u32 unit) const {
 void ArenaFiles::set_file(u32 number, std::shared_ptr<File> file) {
   Arena& arena = arenas_[number];
   arena.file = std::move(file);
-  arena.shared = runtime::share(*arena.file);
   readers_->change_files([&](SharedStrips::Files& files) {
     files.units_per_file = kUnitsPerArena;
     files.offset_of_unit = place_of_unit;
-    files.by_number[number] = arena.shared;
+    files.by_number[number] = runtime::share(*arena.file);
   });
 }
 
@@ -187,19 +186,10 @@ Task<Result<std::size_t>> ArenaFiles::read_at(u64 offset, MutableByteSpan into) 
 }
 
 Task<Result<void>> ArenaFiles::write_at(u64 offset, std::vector<Buffer> pieces) {
-  return write_on(nullptr, offset, std::move(pieces));
-}
-
-Task<Result<void>> ArenaFiles::write_on(runtime::IoReactor* writer, u64 offset, std::vector<Buffer> pieces) {
   Arena& arena = arenas_.at(arena_at(offset));
   co_await check_size(arena);
   const std::shared_ptr<File> file = arena.file;
-  const u64 within = offset_in_arena(offset);
-  Task<Result<void>> write =
-      writer != nullptr && arena.shared
-          ? detail::write_on(env_, *writer, arena.shared, within, std::move(pieces), {})
-          : file->write_at(within, std::move(pieces));
-  co_await std::move(write);
+  co_await file->write_at(offset_in_arena(offset), std::move(pieces));
   arena.is_dirty = true;
   co_return Result<void>();
 }

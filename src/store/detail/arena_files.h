@@ -47,8 +47,6 @@ class ArenaFiles final : public runtime::File, public runtime::DirectFile {
   // Errors: not_found if the file was truncated.
   runtime::Task<Result<std::size_t>> read_at(u64 offset, MutableByteSpan into) override;
   runtime::Task<Result<void>> write_at(u64 offset, std::vector<Buffer> pieces) override;
-  // The same on the ring of `writer`, unless that is null.
-  runtime::Task<Result<void>> write_on(runtime::IoReactor* writer, u64 offset, std::vector<Buffer> pieces);
   runtime::Task<Result<void>> flush() override;  // of the files that were written
   runtime::Task<Result<void>> discard(u64 offset, u64 length) override;
   // Gives a full file system the few blocks that it may need to free others.
@@ -57,7 +55,6 @@ class ArenaFiles final : public runtime::File, public runtime::DirectFile {
  private:
   struct Arena {
     std::shared_ptr<runtime::File> file;  // requests keep it open if it is replaced
-    runtime::SharedFilePtr shared;        // the same file; may be null
     u32 units = 0;
     bool is_dirty = false;
     bool is_deleted = false;

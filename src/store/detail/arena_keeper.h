@@ -16,9 +16,6 @@ class ArenaKeeper final : public DeviceKeeper {
   runtime::Task<Result<void>> open() override;
   // Only after the check. Errors: no_space; unsupported (use a strip file).
   runtime::Task<Result<std::vector<Run>>> take(u32 count) override;
-  runtime::Task<Result<void>> write_units(u32 first, std::vector<Buffer> blocks, PutOptions how) override {
-    return files_.write_on(how.writer, place_of_unit(first), std::move(blocks));
-  }
   runtime::Task<Result<void>> probe(ShardKey key) override;
   std::pair<std::string, u64> locate(u32 unit) const override { return files_.locate(unit); }
   // From a successful check until stop(): returns leaked space, and looks for deleted and truncated files.

@@ -48,13 +48,13 @@ class ArenaPlace final : public ShardPlace {
   }
 
   // A strip file is replaced by a strip file, which needs no second step to remove it.
-  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image, PutOptions how) override {
+  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image, runtime::Lifetime lifetime) override {
     if (const std::optional<Strip> old = index_.find(info.key);
         uses_arenas() && (!old || !old->runs.empty())) {
-      const Result<void> stored = co_await arenas_->put(info, image, how).result();
+      const Result<void> stored = co_await arenas_->put(info, image, lifetime).result();
       if (stored || stored.error().code != Errc::unsupported) co_return stored;
     }
-    co_return co_await files_->put(info, std::move(image), how).result();
+    co_return co_await files_->put(info, std::move(image), lifetime).result();
   }
   Task<Result<std::unique_ptr<ShardImage>>> find(ShardInfo info) override {
     return place_of(info).find(info);

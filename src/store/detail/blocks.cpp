@@ -56,19 +56,6 @@ std::vector<Buffer> in_blocks(std::vector<Buffer> pieces) {
   return out;
 }
 
-static Task<Result<void>> write_shared(runtime::IoReactor* here, runtime::SharedFilePtr file, u64 offset,
-                                       std::vector<Buffer> blocks,
-                                       runtime::BlockDevice::WriteOptions options) {
-  co_return co_await file->write_at(here->env(), offset, std::move(blocks), options).result();
-}
-
-Task<Result<void>> write_on(runtime::Env& env, runtime::IoReactor& writer, runtime::SharedFilePtr file,
-                            u64 offset, std::vector<Buffer> blocks,
-                            runtime::BlockDevice::WriteOptions options) {
-  return writer.run(env.executor(),
-                    write_shared(&writer, std::move(file), offset, std::move(blocks), options));
-}
-
 Task<Result<std::size_t>> read_pieces(ReadAt read, u64 (*offset_of_unit)(u32), std::vector<Piece> pieces,
                                       u64 offset, MutableByteSpan into) {
   const u64 end = shard_file_bytes(pieces.front().shard.length);

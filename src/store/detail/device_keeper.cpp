@@ -33,10 +33,9 @@ constexpr u64 kSequenceGap = 1u << 24;
 Task<Result<void>> DeviceKeeper::open() {
   direct_ = dynamic_cast<runtime::DirectFile*>(file_.get());
   block_ = dynamic_cast<runtime::BlockDevice*>(file_.get());
-  shared_file_ = runtime::share(*file_);
   index_.shared()->change_files([this](SharedStrips::Files& files) {
     files.offset_of_unit = place_of_unit;
-    files.by_number[0] = shared_file_;
+    files.by_number[0] = runtime::share(*file_);
   });
   const u64 bytes = co_await file_->size();
   units_ = units_on(bytes);
@@ -195,18 +194,13 @@ static Task<Result<void>> fail_if_pool_is_full(Task<Result<void>> write) {
   co_return fail(Errc::io_error, written.error().text + "; if it is thinly provisioned, grow its pool");
 }
 
-Task<Result<void>> DeviceKeeper::write_units(u32 first, std::vector<Buffer> blocks, PutOptions how) {
+Task<Result<void>> DeviceKeeper::write_units(u32 first, std::vector<Buffer> blocks,
+                                             runtime::Lifetime lifetime) {
   const u64 offset = place_of_unit(first);
+  if (block_ == nullptr) return file_->write_at(offset, std::move(blocks));
   const runtime::BlockDevice::WriteOptions options{
-      how.lifetime, has_atomic_writes() && !CFS_MUTANT(store_nvme_trusts_atomicity)};
-  Task<Result<void>> write;
-  if (how.writer != nullptr && shared_file_)
-    write = write_on(env_, *how.writer, shared_file_, offset, std::move(blocks), options);
-  else if (block_ != nullptr)
-    write = block_->write(offset, std::move(blocks), options);
-  else
-    write = file_->write_at(offset, std::move(blocks));
-  return block_ != nullptr ? fail_if_pool_is_full(std::move(write)) : std::move(write);
+      lifetime, has_atomic_writes() && !CFS_MUTANT(store_nvme_trusts_atomicity)};
+  return fail_if_pool_is_full(block_->write(offset, std::move(blocks), options));
 }
 
 Task<Result<void>> DeviceKeeper::keep(ShardInfo info, std::vector<Run> runs, u64 epoch) {

@@ -45,7 +45,7 @@ class DeviceKeeper {
   void release_units(const std::vector<Run>& runs);  // only units that no entry mentions
   // Changes when bytes that are written, but not committed, may have been lost.
   u64 epoch() const { return epoch_; }
-  virtual runtime::Task<Result<void>> write_units(u32 first, std::vector<Buffer> blocks, PutOptions how);
+  runtime::Task<Result<void>> write_units(u32 first, std::vector<Buffer> blocks, runtime::Lifetime lifetime);
   // Call this when the shard's bytes are written. When it ends, the shard exists durably. `epoch`: from
   // before the write.
   runtime::Task<Result<void>> keep(ShardInfo info, std::vector<Run> runs, u64 epoch);
@@ -120,7 +120,6 @@ class DeviceKeeper {
   std::unique_ptr<runtime::File> file_;
   runtime::DirectFile* direct_ = nullptr;  // the same file
   runtime::BlockDevice* block_ = nullptr;  // likewise
-  runtime::SharedFilePtr shared_file_;     // likewise
   u32 units_ = 0;
   u64 sequence_ = 0;
   u32 unreadable_ = 0;  // number of pages that could not be read when the device was opened

@@ -21,12 +21,8 @@ class Taken {
   Taken(const Taken&) = delete;
   Taken& operator=(const Taken&) = delete;
   ~Taken() {
-    if (runs_.empty()) return;
-    const std::vector<Run> runs = hand_on();
-    if (!is_written_elsewhere) keeper_->release_units(runs);
+    if (!runs_.empty()) keeper_->release_units(hand_on());
   }
-  // Such a write cannot be cancelled, so if its task is destroyed, the units stay taken until the next start.
-  bool is_written_elsewhere = false;
 
   const std::vector<Run>& runs() const { return runs_; }
   std::vector<Run> hand_on() {
@@ -39,17 +35,13 @@ class Taken {
   std::vector<Run> runs_;
 };
 
-Task<Result<void>> put_shard(Keeper keeper, ShardInfo info, std::vector<Buffer> image, PutOptions how) {
+Task<Result<void>> put_shard(Keeper keeper, ShardInfo info, std::vector<Buffer> image,
+                             runtime::Lifetime lifetime) {
   Taken taken(keeper, co_await keeper->take(units_of_shard(info.length)));
   const u64 epoch = keeper->epoch();
   std::vector<Buffer> left = in_blocks(std::move(image));
-  for (const Run& run : taken.runs()) {
-    taken.is_written_elsewhere = how.writer != nullptr;
-    const Result<void> written =
-        co_await keeper->write_units(run.start, split_off(left, u64{run.count} * kUnitBytes), how).result();
-    taken.is_written_elsewhere = false;
-    co_await written;
-  }
+  for (const Run& run : taken.runs())
+    co_await keeper->write_units(run.start, split_off(left, u64{run.count} * kUnitBytes), lifetime);
   co_return co_await keeper->keep(info, taken.hand_on(), epoch).result();
 }
 
@@ -108,8 +100,8 @@ class DevicePlace final : public ShardPlace {
   u64 bytes_of(u32 length) const override { return u64{units_of_shard(length)} * kUnitBytes; }
   u64 bytes_most() const override { return u64{keeper_->units()} * kUnitBytes; }
 
-  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image, PutOptions how) override {
-    return put_shard(keeper_, info, std::move(image), how);
+  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image, runtime::Lifetime lifetime) override {
+    return put_shard(keeper_, info, std::move(image), lifetime);
   }
   Task<Result<std::unique_ptr<ShardImage>>> find(ShardInfo info) override {
     const std::optional<Strip> strip = index_.find(info.key);

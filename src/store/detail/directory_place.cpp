@@ -76,15 +76,12 @@ class DirectoryPlace final : public ShardPlace {
   double checked_share() const override { return static_cast<double>(checked_) / kStripDirectories; }
 
   // Writes and flushes the bytes under a temporary name, then renames the file.
-  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image, PutOptions how) override {
+  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image, runtime::Lifetime) override {
     co_await prepare_directory(info.key.segment);
     const std::string directory = directory_of(info.key.segment);
     const std::string temporary = fmt::format("{}/{}{}", directory, own_temporary_, ++temporaries_);
-    Task<Result<void>> write =
-        write_strip_file(how.writer != nullptr ? &how.writer->env() : &env_, temporary, std::move(image));
-    if (how.writer != nullptr) write = how.writer->run(env_.executor(), std::move(write));
     ++flushes_;
-    auto stored = co_await std::move(write).result();
+    auto stored = co_await write_strip_file(&env_, temporary, std::move(image)).result();
     if (stored) stored = co_await env_.disk().rename(temporary, path(info)).result();
     if (!stored) {
       (void)co_await env_.disk().remove(temporary).result();

@@ -5,6 +5,7 @@
 // back. A close is needed while its segment exists.
 #pragma once
 
+#include <atomic>
 #include <deque>
 #include <map>
 #include <optional>
@@ -75,7 +76,7 @@ class JournalIndex {
   std::map<u32, File> files_;
   std::set<SegmentId> dropped_;
   std::deque<SegmentId> forgettable_;  // dropped segments whose drops no file needs any more
-  u64 live_bytes_ = 0;
+  std::atomic<u64> live_bytes_ = 0;
 };
 
 }  // namespace claudefs::store::detail

@@ -38,7 +38,8 @@ class ShardPlace {
   virtual u64 bytes_most() const = 0;
   // When this ends, the shard is durable and has replaced an older one with the same key. After a failure the
   // older one may still exist.
-  virtual runtime::Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image, PutOptions how) = 0;
+  virtual runtime::Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image,
+                                          runtime::Lifetime lifetime) = 0;
   virtual runtime::Task<Result<std::unique_ptr<ShardImage>>> find(ShardInfo info) = 0;
   // Errors: not_found. The removal is not durable: a shard that comes back after a crash is as good as
   // before, and will be removed again.

@@ -26,8 +26,9 @@ class SharedStrips {
 
   SharedStrips(Kv& index, const DeviceId& id) : kv(index), device(id) {}
 
+  Kv& kv;  // the owner's view
+
   // For any reactor.
-  Kv& kv;
   const DeviceId device;
   runtime::Published<Files> files_reader() const { return files_.reader(); }
   bool is_readable() const { return state_ == State::readable; }

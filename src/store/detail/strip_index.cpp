@@ -26,6 +26,19 @@ StripSum sum_of(const Piece& piece) {
                      u64{piece.shard.length} << 32 | piece.start, u64{piece.count} << 32 | piece.before});
 }
 
+Result<std::vector<ShardInfo>> list_rows(const Kv& kv, const std::string& table,
+                                         std::optional<ShardKey> after, std::size_t count) {
+  std::vector<ShardInfo> out;
+  const std::unique_ptr<KvIterator> row = kv.iterate();
+  row->seek(after ? table + ordered(*after) + '\0' : table, end_of_prefix(table));
+  for (; out.size() < count && row->valid(); row->next()) {
+    TRY_ASSIGN(const Strip strip, wire::decode<Strip>(as_bytes(row->value())));
+    out.push_back({key_at_end(row->key()), strip.info.length});
+  }
+  TRY(row->status());
+  return out;
+}
+
 // Errors other than a cold row are left to the reads that follow.
 using IndexReads = std::function<Result<void>(const Kv&)>;
 runtime::Task<void> warm_index(runtime::Env* env, Kv* kv, IndexReads reads) {
@@ -63,11 +76,14 @@ std::vector<Piece> Strip::pieces() const {
 
 template <class T>
 bool StripIndex::succeeded(const Result<T>& result) const {
-  if (!result && status_) {
-    invalidate({Errc::io_error, "the strip index failed: " + result.error().text});
-    log::error("store", "the strip index failed", {log::kv("error", result.error().text)});
-  }
+  if (!result) note_failure(result.error());
   return result.has_value();
+}
+
+void StripIndex::note_failure(const Error& why) const {
+  if (!status_) return;
+  invalidate({Errc::io_error, "the strip index failed: " + why.text});
+  log::error("store", "the strip index failed", {log::kv("error", why.text)});
 }
 
 template <class Row>
@@ -110,25 +126,20 @@ Result<std::optional<Strip>> find_strip(const Kv& kv, const DeviceId& device, co
   return strip;
 }
 
+Result<std::vector<ShardInfo>> list_strips(const Kv& kv, const DeviceId& device,
+                                           std::optional<ShardKey> after, std::size_t count) {
+  return list_rows(kv, index_prefix(device) + kByKey, after, count);
+}
+
 std::vector<ShardInfo> StripIndex::list(std::optional<ShardKey> after, std::size_t count) const {
-  return list_rows(prefix_ + kByKey, after, count);
+  auto strips = list_strips(kv_, shared_->device, after, count);
+  return succeeded(strips) ? std::move(*strips) : std::vector<ShardInfo>();
 }
 
 std::vector<ShardInfo> StripIndex::list_directory(u8 directory, std::optional<ShardKey> after,
                                                   std::size_t count) const {
-  return list_rows(prefix_ + kByDirectory + ordered(directory), after, count);
-}
-
-std::vector<ShardInfo> StripIndex::list_rows(const std::string& table, std::optional<ShardKey> after,
-                                             std::size_t count) const {
-  std::vector<ShardInfo> out;
-  const std::unique_ptr<KvIterator> row = kv_.iterate();
-  row->seek(after ? table + ordered(*after) + '\0' : table, end_of_prefix(table));
-  for (; out.size() < count && row->valid(); row->next())
-    if (const auto strip = wire::decode<Strip>(as_bytes(row->value())); succeeded(strip))
-      out.push_back({key_at_end(row->key()), strip->info.length});
-  succeeded(row->status());
-  return out;
+  auto strips = list_rows(kv_, prefix_ + kByDirectory + ordered(directory), after, count);
+  return succeeded(strips) ? std::move(*strips) : std::vector<ShardInfo>();
 }
 
 std::vector<Piece> StripIndex::pieces(u32 first_unit, u32 end_unit) const {
@@ -275,8 +286,6 @@ Result<std::vector<std::size_t>> disks_to_ask(const Kv& kv, const SharedDisks& d
   return out;
 }
 
-Kv* index_of(const SharedDisks& disks) { return disks.empty() ? nullptr : &disks.front()->kv; }
-
 runtime::Task<void> warm_strip_rows(runtime::Env& env, const ShardStore& store, std::vector<ShardKey> keys) {
   const SharedDisks disks = store.shared();
   if (disks.empty()) co_return;
@@ -289,7 +298,7 @@ runtime::Task<void> warm_strip_rows(runtime::Env& env, const ShardStore& store, 
     }
     return {};
   };
-  co_await detail::warm_index(&env, index_of(disks), std::move(reads));
+  co_await detail::warm_index(&env, store.index(), std::move(reads));
 }
 
 runtime::Task<void> warm_strip_list(runtime::Env& env, const ShardStore& store, std::optional<ShardKey> after,
@@ -300,7 +309,7 @@ runtime::Task<void> warm_strip_list(runtime::Env& env, const ShardStore& store, 
   for (const std::shared_ptr<SharedStrips>& disk : disks) {
     const std::string table = index_prefix(disk->device) + kByKey;
     const std::string first = after ? table + ordered(*after) + '\0' : table;
-    co_await warm_rows(&env, &disk->kv, first, end_of_prefix(table), count);
+    co_await warm_rows(&env, store.index(), first, end_of_prefix(table), count);
   }
 }
 

@@ -20,6 +20,8 @@ struct Strip {
 
 // Through any view of the index.
 Result<std::optional<Strip>> find_strip(const Kv& kv, const DeviceId& device, const ShardKey& key);
+Result<std::vector<ShardInfo>> list_strips(const Kv& kv, const DeviceId& device,
+                                           std::optional<ShardKey> after, std::size_t count);
 
 class StripIndex {
  public:
@@ -39,7 +41,8 @@ class StripIndex {
   // The first error of the store. After one, results may be incomplete and nothing is changed.
   Result<void> status() const { return status_; }
   const std::shared_ptr<SharedStrips>& shared() const { return shared_; }
-  void invalidate(const Error& why) const;  // the disk has failed
+  void invalidate(const Error& why) const;    // the disk has failed
+  void note_failure(const Error& why) const;  // of the key-value store
   const Totals& totals() const { return totals_; }
   std::optional<Strip> find(const ShardKey& key) const;
   std::vector<ShardInfo> list(std::optional<ShardKey> after, std::size_t count) const;
@@ -63,8 +66,6 @@ class StripIndex {
   std::string disk_row(const ShardKey& key) const;
   std::optional<Strip> replace(const ShardKey& key, const Strip* strip);
   std::vector<std::pair<std::string, std::string>> rows_of(const Strip& strip) const;
-  std::vector<ShardInfo> list_rows(const std::string& table, std::optional<ShardKey> after,
-                                   std::size_t count) const;
   void commit(KvBatch batch);
   template <class Row>
   std::optional<Row> load(const std::string& key) const;

@@ -9,8 +9,8 @@ namespace claudefs::store::detail {
 using DiskFull = std::shared_ptr<std::atomic<bool>>;
 
 // Writes through to `below`, except while the disk is full. Then it keeps the rows in memory, as a row cache
-// does, and adds their size to `reserved`. Its partitions are for reading. They lack those rows, so until the
-// rows are written back their reads fail with kColdRead, and they have no snapshot.
+// does, and adds their size to `reserved`. Its partitions share those rows. Until the rows are written
+// back, none has a snapshot, and an iterator shows the store as it was at its last seek.
 std::unique_ptr<Kv> make_uncached_view(std::unique_ptr<Kv> below, DiskFull disk_full,
                                        std::shared_ptr<std::atomic<u64>> reserved);
 

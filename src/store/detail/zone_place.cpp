@@ -71,7 +71,7 @@ class ZonePlace final : public ShardPlace {
   u64 bytes_most() const override { return zones_->capacity_bytes(); }
 
   // The log orders all appends, so its own reactor submits them.
-  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image, PutOptions) override {
+  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image, runtime::Lifetime) override {
     const ZoneLogPtr zones = zones_;
     co_return co_await zones->put(info, std::move(image)).result();
   }

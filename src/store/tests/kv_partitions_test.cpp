@@ -145,8 +145,9 @@ TEST_F(UncachedRowsOnAFullDisk, StayInMemoryAndNoReaderSeesTheOldOnes) {
   EXPECT_EQ(index->get("k1").value(), std::nullopt);
   EXPECT_EQ(index->get("k2").value(), "new");
   EXPECT_EQ(window_of(*index, "k"), (std::vector<std::string>{"k2", "k3"}));
-  EXPECT_FALSE(reader->get("k1"));
-  EXPECT_FALSE(reader->iterate()->status());
+  EXPECT_EQ(reader->get("k1").value(), std::nullopt);
+  EXPECT_EQ(reader->get("k2").value(), "new");
+  EXPECT_EQ(window_of(*reader, "k"), (std::vector<std::string>{"k2", "k3"}));
   EXPECT_EQ(reader->snapshot(), nullptr);
 
   disk.is_full = false;
@@ -163,7 +164,7 @@ TEST_F(UncachedRowsOnAFullDisk, StayInMemoryIfTheStoreRefusesThem) {
   disk.refuses_writes = true;
   ASSERT_TRUE(put("k1", "kept"));
   EXPECT_EQ(index->get("k1").value(), "kept");
-  EXPECT_FALSE(reader->get("k1"));
+  EXPECT_EQ(reader->get("k1").value(), "kept");
   disk.refuses_writes = false;
   ASSERT_TRUE(run(*reactor, kv->flush()));
   ASSERT_TRUE(put("k2", "written"));

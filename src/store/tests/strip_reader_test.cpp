@@ -6,6 +6,7 @@
 #include "runtime/disk_stats.h"
 #include "runtime/reactors.h"
 #include "sim/run.h"
+#include "store/drive.h"
 #include "store/kv_uncached.h"
 #include "store/memory_kv.h"
 #include "store/tests/shards_at.h"
@@ -25,10 +26,11 @@ Buffer content_of(ShardKey key) {
   return out;
 }
 
-// A store on the main reactor, and its reader on the second one.
+// A drive of the third reactor, its view on the main one, and its reader on the second one.
 struct Rig {
   Task<Result<void>> open(ShardsAt at, Kv* index) {
-    shards = co_await at.open(env, 64_MiB, index);
+    OpenStore open = [at](runtime::Env& owner, Kv& rows) { return at.open(owner, 64_MiB, &rows); };
+    shards = co_await open_drive(env, *runtime::reactors_of(env).at(2), *index, std::move(open));
     while (shards->is_checking_index()) co_await env.executor().sleep(1ms);
     co_return co_await second.run(set_reader(true)).result();
   }
@@ -41,11 +43,7 @@ struct Rig {
     reader = exists ? StripReader::create(second.env(), *shards) : nullptr;
     co_return Result<void>();
   }
-  Task<Result<void>> write(ShardKey key) {
-    PreparedStrip strip = PreparedStrip::of(key, std::vector(1, content_of(key)), false);
-    strip.writer = &second;
-    return shards->write_prepared(std::move(strip));
-  }
+  Task<Result<void>> write(ShardKey key) { return shards->write(key, std::vector(1, content_of(key))); }
   Task<Result<Buffer>> read(ShardKey key, bool verifies) {
     return second.run(reader->read(key, 5000, 100'000, verifies));
   }
@@ -60,7 +58,7 @@ struct StripsOnReactors : ::testing::TestWithParam<Form> {};
 
 TEST_P(StripsOnReactors, AreWrittenReadCheckedAndRemoved) {
   const TemporaryDirectory directory;
-  const auto reactor = runtime::Reactor::create({.reactors = 2}).value();
+  const auto reactor = runtime::Reactor::create({.reactors = 3}).value();
   const ShardsAt at = GetParam() == Form::device ? make_device(directory / "device", 64_MiB)
                                                  : ShardsAt::of(directory / "strips", GetParam());
   const std::unique_ptr<Kv> kv = open_rocks(reactor->env(), directory / "kv").value();
@@ -69,7 +67,9 @@ TEST_P(StripsOnReactors, AreWrittenReadCheckedAndRemoved) {
   ASSERT_TRUE(run(*reactor, rig.open(at, index.get())));
   EXPECT_FALSE(run(*reactor, rig.read(kFirst, false)));
   for (const ShardKey key : {kFirst, kSecond}) ASSERT_TRUE(run(*reactor, rig.write(key)));
-  EXPECT_EQ(runtime::io_reactor_bytes(reactor->env().disk()) >= 2 * u64{kLength}, GetParam() != Form::files);
+  EXPECT_GE(runtime::io_reactor_bytes(reactor->env().disk()), 2 * u64{kLength});
+  EXPECT_GE(rig.shards->used_bytes(), 2 * u64{kLength});
+  EXPECT_EQ(rig.shards->list().size(), 2u);
   EXPECT_EQ(run(*reactor, rig.shards->read(kFirst, 0, kLength)), content_of(kFirst));
   for (const bool verifies : {false, true})
     EXPECT_EQ(run(*reactor, rig.read(kFirst, verifies)), content_of(kFirst).slice(5000, 100'000));
@@ -91,7 +91,7 @@ INSTANTIATE_TEST_SUITE_P(Forms, StripsOnReactors, kForms, name_of_form);
 
 struct SimulatedStripReader : ::testing::Test {
   SimulatedStripReader() {
-    node.set_reactors(2);
+    node.set_reactors(3);
     rig.emplace(node);
     EXPECT_TRUE(run(rig->open(ShardsAt::of("/strips", Form::arenas), &kv)));
     EXPECT_TRUE(run(rig->write(kFirst)));
@@ -126,6 +126,27 @@ TEST_F(SimulatedStripReader, ASlowReadDoesNotReturnWhatHasTakenTheStripsPlace) {
   world.run_for(20s);
   ASSERT_TRUE(got);
   EXPECT_FALSE(*got);
+}
+
+// Otherwise a node would admit writes into space that it has just filled.
+TEST_F(SimulatedStripReader, AViewCountsAWriteAsSoonAsItHasReturned) {
+  const u64 before = rig->shards->used_bytes();
+  ASSERT_TRUE(run(rig->write(kSecond)));
+  EXPECT_GE(rig->shards->used_bytes(), before + kLength);
+  EXPECT_TRUE(rig->shards->contains(kSecond));
+}
+
+Task<void> write_through_view(runtime::Env* env, const ShardStore* main, bool* is_written) {
+  const std::unique_ptr<ShardStore> view = main->view_for(*env);
+  *is_written = (co_await view->write(kSecond, std::vector(1, content_of(kSecond)))).has_value();
+}
+
+TEST_F(SimulatedStripReader, AWriteNeedsNothingOfTheMainReactor) {
+  node.block_reactor(0, 10s);
+  bool is_written = false;
+  rig->second.spawn(write_through_view(&rig->second.env(), rig->shards.get(), &is_written));
+  world.run_for(1s);
+  EXPECT_TRUE(is_written);
 }
 
 TEST_F(SimulatedStripReader, NeedsNothingOfTheMainReactorAndItsWritesSurviveACrash) {

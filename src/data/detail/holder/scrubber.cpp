@@ -154,7 +154,7 @@ Task<void> Scrubber::check(store::ShardInfo shard) {
   if (std::exchange(bad.counted, true)) co_return;
   CFS_PROBE(data_scrub_found_shard, "scrubbing finds a damaged shard");
   ++status_.found;
-  if (!CFS_MUTANT(data_scrub_repairs_nothing)) handlers_.note_bad(shard.key, checked.error());
+  if (!CFS_MUTANT(data_scrub_repairs_nothing)) strips_.bad().add(shard.key, checked.error());
 }
 
 Task<void> Scrubber::check(ScrubFile file) {
@@ -191,7 +191,7 @@ void Scrubber::settle() {
   std::erase_if(bad_shards_, [this](const auto& bad) {
     const bool is_missed =
         bad.second.counted && !bad.second.unneeded && !CFS_MUTANT(data_scrub_takes_loss_for_repair);
-    const bool is_over = !handlers_.is_bad(bad.first) || (!shards_.contains(bad.first) && !is_missed);
+    const bool is_over = !strips_.bad().contains(bad.first) || (!shards_.contains(bad.first) && !is_missed);
     if (is_over && bad.second.counted) ++status_.repaired;
     return is_over;
   });
@@ -203,7 +203,7 @@ void Scrubber::settle() {
 
 Task<void> Scrubber::report() {
   // Background readers do not report the damage that they meet, and a client may die before it does.
-  for (const store::ShardKey key : handlers_.bad_shards())
+  for (const store::ShardKey key : strips_.bad().all())
     bad_shards_.try_emplace(key, BadShard{background_.env.now()});
   settle();
   co_await look_again_at_files();
@@ -225,7 +225,7 @@ Task<void> Scrubber::report() {
     CFS_PROBE(data_scrub_removed_leftover, "scrubbing finds damage in a shard that nothing refers to");
     log::info("data", "nothing refers to the damaged shard: it is removed",
               {log::kv("segment", key.segment), log::kv("shard", key.index)});
-    runtime::report_outcome("scrub", co_await handlers_.remove(key).result());
+    runtime::report_outcome("scrub", co_await strips_.remove(key).result());
   }
 }
 

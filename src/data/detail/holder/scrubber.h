@@ -7,7 +7,7 @@
 #include <set>
 
 #include "data/detail/background/background.h"
-#include "data/detail/holder/handlers.h"
+#include "data/detail/holder/strip_server.h"
 #include "data/scrub.h"
 #include "store/journal.h"
 #include "store/shard_store.h"
@@ -17,10 +17,10 @@ namespace claudefs::data {
 class Scrubber {
  public:
   // `every`: how often a pass begins by itself; more than zero.
-  Scrubber(Background& background, Handlers& handlers, store::Journal& journal, store::ShardStore& shards,
+  Scrubber(Background& background, StripServer& strips, store::Journal& journal, store::ShardStore& shards,
            runtime::Duration every, std::function<std::vector<ScrubFile>()> files)
       : background_(background),
-        handlers_(handlers),
+        strips_(strips),
         journal_(journal),
         shards_(shards),
         every_(every),
@@ -53,7 +53,7 @@ class Scrubber {
   bool is_asked() const { return asked_ > status_.pass; }
 
   Background& background_;
-  Handlers& handlers_;
+  StripServer& strips_;
   store::Journal& journal_;
   store::ShardStore& shards_;
   runtime::Duration every_;

@@ -1,6 +1,7 @@
 #include "data/shard_disks.h"
 
 #include <algorithm>
+#include <deque>
 #include <optional>
 #include <set>
 
@@ -18,42 +19,74 @@ using runtime::Task;
 using store::ShardInfo;
 using store::ShardKey;
 
-// Bytes that are being written to a disk. The frame of a write may be destroyed after the store.
+// What the views of all reactors know of the disks. The frame of a write may be destroyed after its view.
+struct DisksState {
+  struct One {
+    explicit One(const std::string& name) : health("its data disk " + name) {}
+    DiskHealth health;
+    std::atomic<u64> under_way = 0;  // bytes that are being written
+  };
+  bool is_writing(ShardKey key) {
+    const std::lock_guard held(lock);
+    return writing.contains(key);
+  }
+
+  std::deque<One> disks;
+  runtime::ThreadLock lock;  // for `writing`
+  std::multiset<ShardKey> writing;
+};
+
 class UnderWay {
  public:
-  UnderWay(std::shared_ptr<u64> sum, u64 bytes) : sum_(std::move(sum)), bytes_(bytes) { *sum_ += bytes_; }
+  UnderWay(std::atomic<u64>& sum, u64 bytes) : sum_(sum), bytes_(bytes) { sum_ += bytes_; }
   UnderWay(const UnderWay&) = delete;
   UnderWay& operator=(const UnderWay&) = delete;
-  ~UnderWay() { *sum_ -= bytes_; }
+  ~UnderWay() { sum_ -= bytes_; }
 
  private:
-  std::shared_ptr<u64> sum_;
+  std::atomic<u64>& sum_;
   u64 bytes_;
 };
 
 class Writing {
  public:
-  using Keys = std::multiset<ShardKey>;
-  Writing(std::shared_ptr<Keys> keys, ShardKey key) : keys_(std::move(keys)), at_(keys_->insert(key)) {}
+  Writing(std::shared_ptr<DisksState> state, ShardKey key) : state_(std::move(state)) {
+    const std::lock_guard held(state_->lock);
+    at_ = state_->writing.insert(key);
+  }
   Writing(const Writing&) = delete;
   Writing& operator=(const Writing&) = delete;
-  ~Writing() { keys_->erase(at_); }
+  ~Writing() {
+    const std::lock_guard held(state_->lock);
+    state_->writing.erase(at_);
+  }
 
  private:
-  std::shared_ptr<Keys> keys_;  // a write may outlive its store
-  Keys::iterator at_;
+  std::shared_ptr<DisksState> state_;
+  std::multiset<ShardKey>::iterator at_;
 };
 
 class ShardDisksImpl final : public ShardDisks {
  public:
-  ShardDisksImpl(runtime::Env& env, std::vector<Disk> disks) : random_(env.random()) {
-    for (Disk& disk : disks)
+  ShardDisksImpl(runtime::Env& env, std::vector<std::unique_ptr<store::ShardStore>> stores,
+                 std::shared_ptr<DisksState> state)
+      : env_(env), state_(std::move(state)) {
+    for (std::size_t i = 0; i < stores.size(); ++i) {
+      std::ranges::copy(stores[i]->shared(), std::back_inserter(shared_));
       disks_.push_back(
-          std::make_unique<One>(std::move(disk.shards), DiskHealth(env, "its data disk " + disk.name)));
-    for (const auto& disk : disks_) std::ranges::copy(disk->shards->shared(), std::back_inserter(shared_));
+          std::make_unique<One>(std::move(stores[i]), state_->disks[i].health, state_->disks[i].under_way));
+    }
   }
 
-  const std::string& fault(std::size_t disk) const override { return disks_[disk]->health.fault(); }
+  std::unique_ptr<store::ShardStore> view_for(runtime::Env& env) const override {
+    std::vector<std::unique_ptr<store::ShardStore>> views;
+    for (const auto& disk : disks_)
+      if (!views.emplace_back(disk->shards->view_for(env))) return nullptr;
+    return std::make_unique<ShardDisksImpl>(env, std::move(views), state_);
+  }
+  store::Kv* index() const override { return disks_.front()->shards->index(); }
+
+  std::string fault(std::size_t disk) const override { return disks_[disk]->health.fault(); }
   void take_out(std::size_t disk, std::string why) override {
     disks_[disk]->health.take_out(std::move(why));
     disks_[disk]->shards->stop_sharing();
@@ -73,7 +106,7 @@ class ShardDisksImpl final : public ShardDisks {
   }
   Task<Result<void>> write_prepared(store::PreparedStrip strip) override {
     const u64 bytes = size_of_pieces(strip.data);
-    const Writing writing(writing_, strip.key);
+    const Writing writing(state_, strip.key);
     std::optional<Error> full, failed;
     for (One* disk : in_order_for(strip.key)) {
       if (!disk->health.sound()) continue;  // since the order was made
@@ -108,7 +141,7 @@ class ShardDisksImpl final : public ShardDisks {
     for (One* disk : holders(key)) {
       Result<Buffer> bytes = co_await (*disk->shards.*method)(key, offset, length).result();
       if (bytes) co_return bytes;
-      disk->health.note_read(bytes.error());
+      disk->health.note_read(bytes.error(), env_.now());
       if (!disk->health.sound()) disk->shards->stop_sharing();
       error = std::move(bytes.error());
     }
@@ -142,7 +175,7 @@ class ShardDisksImpl final : public ShardDisks {
   Task<Result<void>> remove(ShardKey key) override {
     Result<void> out = index_status();
     // A disk's removal waits for its write of that strip, which has no row yet.
-    for (One* disk : writing_->contains(key) ? all() : to_ask(key)) {
+    for (One* disk : state_->is_writing(key) ? all() : to_ask(key)) {
       Result<void> removed = co_await disk->shards->remove(key).result();
       if (!removed && disk->health.sound()) out = std::move(removed);
     }
@@ -177,12 +210,14 @@ class ShardDisksImpl final : public ShardDisks {
   }
   u64 used_bytes() const override {
     u64 sum = 0;
-    for (const One* disk : sound()) sum += disk->shards->used_bytes();
+    for (const auto& disk : disks_)
+      if (disk->counts()) sum += disk->shards->used_bytes();
     return sum;
   }
   u64 capacity_bytes() const override {
     u64 sum = 0;
-    for (const One* disk : sound()) sum += disk->shards->capacity_bytes();
+    for (const auto& disk : disks_)
+      if (disk->counts()) sum += disk->shards->capacity_bytes();
     return sum;
   }
   store::DirectoryStats directory_stats() const override {
@@ -205,15 +240,14 @@ class ShardDisksImpl final : public ShardDisks {
 
  private:
   struct One {
-    One(std::unique_ptr<store::ShardStore> s, DiskHealth h) : shards(std::move(s)), health(std::move(h)) {}
     bool counts() const { return health.sound() || CFS_MUTANT(data_failed_disk_counts); }
     u64 free_bytes() const {
       const u64 capacity = shards->capacity_bytes();
-      return capacity - std::min(capacity, shards->used_bytes() + *under_way);
+      return capacity - std::min(capacity, shards->used_bytes() + under_way);
     }
     std::unique_ptr<store::ShardStore> shards;
-    DiskHealth health;
-    const std::shared_ptr<u64> under_way = std::make_shared<u64>(0);
+    DiskHealth& health;
+    std::atomic<u64>& under_way;
   };
 
   std::vector<One*> sound() const {
@@ -230,7 +264,7 @@ class ShardDisksImpl final : public ShardDisks {
   // After an error of the index it returns all, which then fail by themselves.
   std::vector<One*> to_ask(ShardKey key) const {
     if (shared_.size() != disks_.size()) return all();
-    const auto asked = store::disks_to_ask(*store::index_of(shared_), shared_, key);
+    const auto asked = store::disks_to_ask(*index(), shared_, key);
     if (!asked) return all();
     std::vector<One*> out;
     for (const std::size_t position : *asked) out.push_back(disks_[position].get());
@@ -245,44 +279,45 @@ class ShardDisksImpl final : public ShardDisks {
   }
   // Weighted by free space, so that all disks become full at the same time. Null if all are full.
   One* draw(const std::vector<One*>& disks) {
-    u64 total = 0;
-    for (const One* disk : disks) total += disk->free_bytes();
-    if (total == 0) return nullptr;
-    u64 point = random_.between(0, total - 1);
-    for (One* disk : disks) {
-      if (point < disk->free_bytes()) return disk;
-      point -= disk->free_bytes();
-    }
-    return nullptr;
+    std::vector<u64> ends;  // other reactors change the free space meanwhile
+    for (const One* disk : disks) ends.push_back((ends.empty() ? 0 : ends.back()) + disk->free_bytes());
+    if (ends.empty() || ends.back() == 0) return nullptr;
+    const u64 point = env_.random().between(0, ends.back() - 1);
+    return disks[static_cast<std::size_t>(std::ranges::upper_bound(ends, point) - ends.begin())];
   }
   // Of two different disks, the one with the shorter queue. So an empty or slow one does not set the pace.
   One* choose(std::vector<One*> disks) {
     One* const first = draw(disks);
-    if (first == nullptr || *first->under_way == 0) return first;
+    if (first == nullptr || first->under_way == 0) return first;
     std::erase(disks, first);
     One* const second = draw(disks);
-    return second != nullptr && *second->under_way < *first->under_way ? second : first;
+    return second != nullptr && second->under_way < first->under_way ? second : first;
   }
   // The disk that has the shard comes first: it knows a retry, and replaces a damaged one.
   std::vector<One*> in_order_for(ShardKey key) {
     std::vector<One*> disks = sound();
-    std::ranges::stable_sort(disks, std::greater(), &One::free_bytes);
     auto first = std::ranges::find_first_of(disks, holders(key));
     if (first == disks.end()) first = std::ranges::find(disks, choose(disks));
-    if (first != disks.end()) std::rotate(disks.begin(), first, first + 1);
+    std::ranges::rotate(disks, first);
     return disks;
   }
 
-  runtime::Random& random_;
+  runtime::Env& env_;
+  const std::shared_ptr<DisksState> state_;
   std::vector<std::unique_ptr<One>> disks_;
   store::SharedDisks shared_;  // of each
-  const std::shared_ptr<Writing::Keys> writing_ = std::make_shared<Writing::Keys>();
 };
 
 }  // namespace
 
 std::unique_ptr<ShardDisks> ShardDisks::create(runtime::Env& env, std::vector<Disk> disks) {
-  return std::make_unique<ShardDisksImpl>(env, std::move(disks));
+  const auto state = std::make_shared<DisksState>();
+  std::vector<std::unique_ptr<store::ShardStore>> stores;
+  for (Disk& disk : disks) {
+    state->disks.emplace_back(disk.name);
+    stores.push_back(std::move(disk.shards));
+  }
+  return std::make_unique<ShardDisksImpl>(env, std::move(stores), state);
 }
 
 }  // namespace claudefs::data

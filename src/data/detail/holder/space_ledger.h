@@ -2,8 +2,8 @@
 // docs/data-path.md#free-space.
 #pragma once
 
-#include <map>
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "data/messages.h"
@@ -17,36 +17,39 @@ class SpaceLedger {
   // The number of an enrolled client is part of it, so that no client can end another's reservation.
   using Writer = std::pair<u64, SessionId>;
 
+  struct Shared;
+  using SharedPtr = std::shared_ptr<Shared>;
+
   // Counts an admitted write as used space until the store does.
   class [[nodiscard]] InFlight {
    public:
-    InFlight(SpaceLedger& ledger, u64 bytes) : sum_(ledger.in_flight_), bytes_(bytes) { *sum_ += bytes_; }
+    InFlight(const SpaceLedger& ledger, u64 bytes);
     InFlight(const InFlight&) = delete;
     InFlight& operator=(const InFlight&) = delete;
-    ~InFlight() { *sum_ -= bytes_; }
+    ~InFlight();
 
    private:
-    std::shared_ptr<u64> sum_;  // a handler may outlive the ledger
+    SharedPtr shared_;  // a handler may outlive the ledger
     u64 bytes_;
   };
+  using Admission = std::optional<InFlight>;  // nothing: the write does not fit
 
-  SpaceLedger(runtime::Env& env, const store::Journal& journal, const store::ShardStore& shards)
-      : env_(env), journal_(journal), shards_(shards) {}
+  // Each reactor has its own, with its view of the store. Those of one node have the same `shared`.
+  SpaceLedger(runtime::Env& env, const store::Journal& journal, const store::ShardStore& shards,
+              SharedPtr shared = {});
+  const SharedPtr& shared() const { return shared_; }
 
   ReserveSpaceReply reserve(Writer writer, const ReserveSpace& request);
-  bool admit_client(Writer writer, u64 bytes);
-  bool admit_server(u64 bytes);
+  Admission admit_client(Writer writer, u64 bytes);
+  Admission admit_server(u64 bytes);
 
-  u64 reserved_bytes() const { return reserved_; }
+  u64 reserved_bytes() const;
   // Both are about the last few seconds.
-  bool has_writers() const { return env_.now() < writers_until_; }
-  bool blocks_a_writer() const { return env_.now() < blocked_until_; }
+  bool has_writers() const;
+  bool blocks_a_writer() const;
 
  private:
-  struct Reservation {
-    u64 bytes = 0;
-    runtime::Instant last_used;
-  };
+  // These need the lock.
   u64 free_bytes() const;
   u64 unreserved_bytes() const;
   void expire();
@@ -55,10 +58,7 @@ class SpaceLedger {
   runtime::Env& env_;
   const store::Journal& journal_;
   const store::ShardStore& shards_;
-  std::map<Writer, Reservation> reservations_;
-  u64 reserved_ = 0;
-  std::shared_ptr<u64> in_flight_ = std::make_shared<u64>(0);
-  runtime::Instant next_expiry_{}, writers_until_{}, blocked_until_{}, contended_until_{};
+  const SharedPtr shared_;
 };
 
 }  // namespace claudefs::data
