@@ -27,7 +27,7 @@ add_executable(bench_floor floor_bench.cpp)
 target_include_directories(bench_floor PRIVATE ${CMAKE_SOURCE_DIR}/src)
 target_link_libraries(bench_floor PRIVATE PkgConfig::uring fmt::fmt)
 
-# Fills metadata stores for bench/scale.
+# Fills metadata stores for bench/idle-cost.
 add_executable(scale_fill scale_fill.cpp)
 target_link_libraries(scale_fill PRIVATE cfs_node cfs_bootstrap)
 

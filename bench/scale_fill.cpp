@@ -1,6 +1,6 @@
-// For bench/scale: adds synthetic records to the metadata store of a stopped node that replicates all shards.
-// Segments are evicted ones, which need no strips. Files are empty, in directories that no path reaches.
-// Never use it on a cluster that matters.
+// For bench/idle-cost: adds synthetic records to the metadata store of a stopped node that replicates all
+// shards. Segments are evicted ones, which need no strips. Files are empty, in directories that no path
+// reaches. Never use it on a cluster that matters.
 //
 // usage: scale_fill CLUSTER_FILE DATA_DIRECTORY SHARDS segments|files FIRST COUNT
 #include <cstdio>

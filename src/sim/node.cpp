@@ -111,6 +111,10 @@ void Node::lie_about_flushes() {
   world_.count_fault("lying disk");
   disk_->lie_about_flushes();
 }
+void Node::stall_disk(const std::string& directory, runtime::Duration time) {
+  world_.count_fault("disk stalled");
+  disk_->stall_below(directory, time);
+}
 void Node::break_disk(const std::string& directory) {
   world_.count_fault("disk died");
   disk_->break_below(directory);

@@ -103,6 +103,8 @@ class Node final : public runtime::Env {
   void wipe_disk(const std::string& directory = {});
   // Everything below this directory fails from now on, as on a disk that has died, until it is wiped.
   void break_disk(const std::string& directory);
+  // Reads, writes and flushes of the files below this directory end only after that time.
+  void stall_disk(const std::string& directory, runtime::Duration time);
   // Adds a raw device: a durable file of so many zeros.
   void add_device(const std::string& path, u64 bytes);
   // disk_image() returns what is on the disk now (sim/disk_image.h). load_disk() replaces the disk before

@@ -169,6 +169,7 @@
 {"data_reference_freed_twice", "data: dropping a reference drops two"},
 {"data_reference_not_counted", "data: a further reference to a known chunk is not counted"},
 {"data_refusal_counts_as_damage", "data: evicted data counts as damaged while the store refuses the key"},
+{"data_refused_retry_deletes_strips", "data: a repair whose retry is refused deletes the strips that its first attempt has put in the table"},
 {"data_repair_skips_missing", "data: lost shards are never noticed"},
 {"data_repair_trusts_late_seal", "data: shards that enter the table after a check count as there"},
 {"data_repair_waits_for_references", "data: a segment is not repaired while its references are on their way"},

@@ -413,6 +413,8 @@ void Chaos::strike(FaultKind kind, sim::RandomStream random) {
   world.count_fault(name_of(kind).data());
   switch (kind) {
     case FaultKind::crash_one:
+      if (cluster_.options().data_disks > 1 && random.coin() && !std::exchange(server.has_added_disk, true))
+        world.count_fault("data disk added");
       return bring_down(server, time);
     case FaultKind::crash_all:
       for (const auto& each : cluster_.servers()) bring_down(*each, random.between_times(10ms, time));
@@ -482,6 +484,9 @@ void Chaos::strike(FaultKind kind, sim::RandomStream random) {
     case FaultKind::lose_replies:
       return lose_replies(server, random.between_times(10ms, 3s));
     case FaultKind::slow_server:
+      if (cluster_.options().data_disks > 1 && random.coin())
+        return server.machine->stall_disk(cluster_.devices().back(),
+                                          std::min(time, round_ends_ - world.now()));
       if (random.coin()) {
         server.store_stalled = true;
         return after(time, [&server] { server.store_stalled = false; });

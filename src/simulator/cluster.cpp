@@ -185,7 +185,7 @@ store::DeviceDirectories Cluster::directories(const Server& server) const {
   const bool is_directory = std::ranges::any_of(
       files, [](const std::string& name) { return name.starts_with(std::string(kDataDirectory) + "/"); });
   const bool wants_device = options_.fast_devices && has_bit(options_.raw_servers, server.number);
-  for (u32 disk = 2; disk <= options_.data_disks; ++disk)
+  for (u32 disk = 2; disk <= options_.data_disks + (server.has_added_disk ? 1 : 0); ++disk)
     out.more.emplace_back(fmt::format("{}{}", kDataDirectory, disk));
   out.raw_data = server.machine->file_identity(kDataDirectory) != nullptr;
   if (!out.raw_data && !is_directory && wants_device) {

@@ -73,6 +73,7 @@ struct Server {
   bool lacks_device = false;            // one of its devices is lost, and it has not reported that yet
   bool missed_nothing = false;          // it began to serve although a device was lost
   std::vector<std::string> bad_disks;   // those that its operator replaces before the next start
+  bool has_added_disk = false;          // one more than ClusterOptions::data_disks, from its next start
   bool pairs_first = false;             // its operator has replaced the lost device with an empty one
   bool wants_place = false;             // its operator must add it to the cluster before it starts
   bool store_stalled = false;           // see store::Kv::is_stalled

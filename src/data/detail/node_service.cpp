@@ -16,6 +16,7 @@
 #include "data/detail/keys/reencryptor.h"
 #include "data/detail/reduction/consolidator.h"
 #include "data/detail/reduction/reducer.h"
+#include "data/detail/reduction/sketch_buffer.h"
 #include "data/detail/repair/repairer.h"
 #include "data/detail/repair/sealer.h"
 #include "data/detail/space/balancer.h"
@@ -98,6 +99,7 @@ struct Core {
         reencryptor(background, compactor),
         consolidator(background, chunks),
         reducer(background, chunks, parts.reduce_after),
+        sketches(background, parts.service),
         balancer(background, rebuilder, parts.balance_tolerance),
         uploader(background, cold),
         evictor(background, cold),
@@ -125,6 +127,7 @@ struct Core {
   Reencryptor reencryptor;
   Consolidator consolidator;
   Reducer reducer;
+  SketchBuffer sketches;
   Balancer balancer;
   Uploader uploader;
   Evictor evictor;
@@ -207,6 +210,10 @@ Task<Result<Buffer>> find_safe_point(CorePtr core, meta::ShardService*, ShardId,
   const FindSafePoint op = co_await wire::decode<FindSafePoint>(body);
   co_return wire::encode(FindSafePoint::Reply{co_await core->reclaimer.compute(op)});
 }
+Task<Result<Buffer>> match_sketches(CorePtr core, meta::ShardService*, ShardId shard, Buffer body) {
+  MatchSketches op = co_await wire::decode<MatchSketches>(body);
+  co_return wire::encode(co_await core->sketches.match(shard, std::move(op)));
+}
 // Writers send this for all their chunks. If none is known, there is nothing to pin, so nothing is proposed.
 // A stale answer costs only a duplicate, so no read barrier wakes a quiescent group for it.
 Task<Result<Buffer>> pin_chunks(meta::ShardService* service, u16 kind, ShardId shard, cluster::RequestId id,
@@ -273,6 +280,7 @@ void add_leader_work(const NodeService::Parts& parts, const CorePtr& core) {
   add_task(parts.service, core, &Core::reencryptor);
   add_task(parts.service, core, &Core::consolidator);
   add_task(parts.service, core, &Core::reducer);
+  add_task(parts.service, core, &Core::sketches);
   add_task(parts.service, core, &Core::balancer);
   if (parts.object_store) {
     add_task(parts.service, core, &Core::uploader);
@@ -289,6 +297,7 @@ void add_leader_work(const NodeService::Parts& parts, const CorePtr& core) {
   add_procedure(parts.service, core, SpaceOutlook::kKind, report_outlook);
   add_procedure(parts.service, core, ReportBadCopy::kKind, take_report);
   add_procedure(parts.service, core, FindSafePoint::kKind, find_safe_point);
+  add_procedure(parts.service, core, MatchSketches::kKind, match_sketches);
   add_procedure(parts.service, core, FindHome::kKind, answer_find_home);
   add_procedure(parts.service, core, WarmSegments::kKind, warm);
   add_procedure(parts.service, core, ReportReads::kKind, count_reads);

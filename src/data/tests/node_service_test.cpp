@@ -166,6 +166,31 @@ TEST(Background, LostAndDamagedShardsAreReplaced) {
   EXPECT_LE(rig.io->stats().degraded_reads, degraded + 1);
 }
 
+// The reply to the first attempt is lost, and another repair of the segment comes before the retry.
+runtime::Task<Result<Buffer>> replace_twice(Rig* rig, ShardId shard, Buffer body) {
+  const ReplaceShards op = co_await wire::decode<ReplaceShards>(body);
+  const ReplaceShards other{op.segment, op.generation, op.generation + 1,
+                            std::vector<NodeId>(op.nodes.size())};
+  const Hlc now = meta::hlc_of(rig->env.wall_now());
+  co_await rig->shards.call(shard, ReplaceShards::kKind, body, now);
+  co_await rig->shards.call(shard, ReplaceShards::kKind, wire::encode(other), now);
+  co_return rig->shards.call(shard, ReplaceShards::kKind, body, now);
+}
+
+TEST(Background, ARefusedRetryKeepsTheStripsThatTheTableNames) {
+  Rig rig(5);
+  const StoredChunks stored = rig.store(noises(20, 90'000, 1));
+  rig.router.procedures[ReplaceShards::kKind] = [&rig](ShardId shard, cluster::RequestId, Buffer body) {
+    return replace_twice(&rig, shard, std::move(body));
+  };
+  const NodeId lost = rig.segment_of(stored).nodes[1];
+  rig.set_down(lost.value, true);
+  rig.world.run_for(4min);
+  const SegmentRecord after = rig.segment_of(stored);
+  EXPECT_NE(after.nodes[1], lost);
+  EXPECT_TRUE(rig.whole(after));
+}
+
 TEST(Background, OnlyTheShardsThatAreMissingAreMadeAnew) {
   Rig rig(5);
   const std::vector<Buffer> plain = noises(20, 90'000, 1);

@@ -202,11 +202,24 @@ TEST(Reduction, CompactionMovesDeltasAsTheyAre) {
   rig.expect_reads_fresh(old, a);
 }
 
+TEST(Reduction, TheSketchesOfManyBatchesShareARaftEntry) {
+  Rig rig;
+  for (u64 batch = 0; batch < 4; ++batch) {
+    const StoredChunks stored = rig.keep(noises(40, 60'000, 100 * batch));
+    rig.world.run_for(30s);
+    ASSERT_TRUE(rig.segment_of(stored).reduced);
+  }
+  rig.world.run_for(2min);
+  EXPECT_GT(rig.shards.calls_made[MatchSketches::kKind], 0u);
+  EXPECT_LE(rig.shards.calls_made[MatchSketches::kKind], 2u * rig.shards.count());
+}
+
 TEST(Reduction, WhatStaysAsItIsIsNotLookedAtAgain) {
   Rig rig;
   const StoredChunks stored = rig.keep(noises(40, 60'000, 1));
   rig.world.run_for(30s);
   EXPECT_TRUE(rig.segment_of(stored).reduced);
+  rig.world.run_for(2min);  // until the sketches are stored
   const u64 asked = rig.shards.calls_made[MatchSketches::kKind];
   const u64 listed = rig.shards.calls_made[ChunksIn::kKind];
   EXPECT_GT(asked, 0u);

@@ -2,6 +2,8 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
 #include "meta/ops/prepared_steps.h"
+#include "meta/outbox_status.h"
+#include "meta/shard_service.h"
 
 namespace claudefs::meta {
 namespace {
@@ -56,8 +58,8 @@ Result<Nothing> apply_outbox_ack(ApplyContext& context, const OutboxAck& op) {
   return Nothing{};
 }
 
-Result<OutboxStatusReply> apply_outbox_status(ApplyContext& context, const OutboxStatus&) {
-  OutboxStatusReply reply{context.hlc(), context.hlc()};
+OutboxStatusReply read_outbox_status(const ReadContext& context, Hlc clock) {
+  OutboxStatusReply reply{clock, clock};
   // The messages for one destination are in the order of their stamps, so the first one is the oldest.
   const auto all = [](ShardId) { return u64{0}; };
   for_each_destination(context, all, [&](ShardId, std::string_view value) {
@@ -69,7 +71,28 @@ Result<OutboxStatusReply> apply_outbox_status(ApplyContext& context, const Outbo
   return reply;
 }
 
+Result<OutboxStatusReply> apply_outbox_status(ApplyContext& context, const OutboxStatus&) {
+  return read_outbox_status(context, context.hlc());
+}
+
+runtime::Task<Result<Buffer>> get_outbox_status(ShardService* service, ShardId shard, Buffer body) {
+  const GetOutboxStatus op = co_await wire::decode<GetOutboxStatus>(body);
+  co_await service->barrier(shard);
+  ShardMachine::Reads reads = [](const ReadContext& state) { (void)read_outbox_status(state, Hlc{}); };
+  co_await service->machine(shard)->warm_if_cold(std::move(reads));
+  const ShardMachine* const machine = service->machine(shard);
+  if (machine != nullptr && machine->last_hlc() >= op.at_least)
+    co_return wire::encode(read_outbox_status(machine->reader(), machine->last_hlc()));
+  co_return wire::encode(co_await service->propose_op(shard, OutboxStatus()));
+}
+
 }  // namespace
+
+void serve_outbox_status(ShardService& service) {
+  service.add_procedure(GetOutboxStatus::kKind, [&service](ShardId shard, cluster::RequestId, Buffer body) {
+    return get_outbox_status(&service, shard, std::move(body));
+  });
+}
 
 void register_outbox(OperationTable& table) {
   table.command<OutboxAck>(apply_outbox_ack, claims_nothing);

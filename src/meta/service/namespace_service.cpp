@@ -7,6 +7,7 @@
 #include "meta/exports.h"
 #include "meta/feed/tasks.h"
 #include "meta/history/tasks.h"
+#include "meta/outbox_status.h"
 #include "meta/replica.h"
 #include "meta/required_content.h"
 #include "meta/service/cache_evictor.h"
@@ -83,6 +84,7 @@ void register_namespace(ShardService& service, TrashPolicy trash, SplitPolicy sp
   background(service, own, &NamespaceService::resolve_prepared);
   background(service, own, &NamespaceService::empty_volumes);
   register_cache_evictor(service);
+  serve_outbox_status(service);
   service.add_leader_task([&service](ShardId shard, Term) { return run_content_scan(&service, shard); });
   service.add_leader_task([own](ShardId shard, Term) { return retention::run_clock(own.get(), shard); });
 

@@ -31,6 +31,11 @@ Result<void> SimDisk::check_works(const std::string& path) const {
   return fail(Errc::io_error, path + ": the simulated disk has died");
 }
 
+runtime::Duration SimDisk::rest_of_stall(const std::string& path) const {
+  const runtime::Duration rest = stalled_until_ - node_.world().now();
+  return rest > runtime::Duration{} && normal(path).starts_with(stalled_ + "/") ? rest : runtime::Duration{};
+}
+
 std::set<std::string> SimDisk::directories_of(const std::string& from, const std::string& to) {
   std::set<std::string> out;
   if (!from.empty()) out.insert(parent_of(from));

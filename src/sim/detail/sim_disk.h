@@ -29,6 +29,10 @@ class SimDisk final : public runtime::Disk {
   void wipe(const std::string& directory);  // "": everything
   void lie_about_flushes() { lies_ = true; }
   void break_below(const std::string& directory) { broken_ = directory; }
+  void stall_below(const std::string& directory, runtime::Duration time) {
+    stalled_ = directory;
+    stalled_until_ = node_.world().now() + time;
+  }
   // Fails if the path lies on a disk that has died.
   Result<void> check_works(const std::string& path) const;
   void misdirect_writes(u32 per_million) { misdirected_write_ = per_million; }
@@ -79,7 +83,8 @@ class SimDisk final : public runtime::Disk {
   }
   bool is_directory(const std::string& path) const;
   bool has_entries(const std::string& path) const;
-  auto delay() {
+  runtime::Duration rest_of_stall(const std::string& path) const;
+  auto delay(const std::string& path = {}) {
     const FaultOptions& faults = node_.disk_faults();
     runtime::Duration time = stream_.between_times(faults.disk_delay_min, faults.disk_delay_max);
     if (stream_.chance(faults.slow_io)) {
@@ -90,7 +95,7 @@ class SimDisk final : public runtime::Disk {
       node_.world().count_fault("hung I/O");
       time = stream_.between_times(std::chrono::seconds(1), std::chrono::seconds(30));
     }
-    return running_executor(node_).sleep(time);
+    return running_executor(node_).sleep(time + rest_of_stall(path));
   }
 
   Node& node_;
@@ -104,7 +109,9 @@ class SimDisk final : public runtime::Disk {
   u64 order_ = 0;
   std::function<void()> watcher_;
   bool lies_ = false;
-  std::string broken_;         // a directory, or empty
+  std::string broken_;   // a directory, or empty
+  std::string stalled_;  // likewise
+  runtime::Instant stalled_until_{};
   u32 misdirected_write_ = 0;  // per million
   u64 others_bytes_ = 0;       // space taken by something else than this node's process
 };

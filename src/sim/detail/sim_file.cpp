@@ -72,7 +72,7 @@ u64 SimFile::State::other_place(u64 offset, u64 length) {
 
 Task<Result<std::size_t>> SimFile::do_read(Shared state, u64 offset, MutableByteSpan into) {
   if (state->direct) check_aligned(offset, into.data(), into.size());
-  co_await state->disk.delay();
+  co_await state->disk.delay(state->path);
   co_await state->disk.check_works(state->path);
   RandomStream& stream = state->disk.stream_;
   if (stream.chance(state->faults().read_error) || offset + into.size() > state->faults().readable_bytes) {
@@ -120,7 +120,7 @@ Task<Result<void>> SimFile::do_write(Shared state, u64 offset, std::vector<Buffe
     offset += piece.size();
   }
   state->disk.changed();
-  co_await state->disk.delay();
+  co_await state->disk.delay(state->path);
   if (fails) co_return fail(Errc::io_error, "write " + state->path + ": simulated fault");
   co_return Result<void>();
 }
@@ -128,7 +128,7 @@ Task<Result<void>> SimFile::do_write(Shared state, u64 offset, std::vector<Buffe
 Task<Result<void>> SimFile::do_flush(Shared state) {
   SimDisk& disk = state->disk;
   const u64 up_to = state->inode->latest();
-  co_await disk.delay();
+  co_await disk.delay(state->path);
   co_await disk.check_works(state->path);
   if (disk.failing_flushes_ != 0 || disk.stream_.chance(state->faults().flush_error)) {
     if (disk.failing_flushes_ != 0) --disk.failing_flushes_;
@@ -155,7 +155,7 @@ Task<Result<void>> SimFile::do_resize(Shared state, u64 size, bool may_shrink) {
     state->inode->resize(state->disk.next_order(), size);
     state->disk.changed();
   }
-  co_await state->disk.delay();
+  co_await state->disk.delay(state->path);
   co_return Result<void>();
 }
 
@@ -172,7 +172,7 @@ Task<Result<void>> SimFile::do_allocate_range(Shared state, u64 offset, u64 leng
     state->disk.changed();
   }
   inode.fill_holes(offset, length);
-  co_await state->disk.delay();
+  co_await state->disk.delay(state->path);
   co_return Result<void>();
 }
 
@@ -181,7 +181,7 @@ Task<Result<void>> SimFile::do_punch_hole(Shared state, u64 offset, u64 length) 
   if (!state->disk.punches_holes_) co_return fail(Errc::unsupported, state->path + ": no hole punching");
   state->inode->punch_hole(state->disk.next_order(), offset, length);
   state->disk.changed();
-  co_await state->disk.delay();
+  co_await state->disk.delay(state->path);
   co_return Result<void>();
 }
 
@@ -193,7 +193,7 @@ Task<Result<bool>> SimFile::do_is_at_its_path(Shared state) {
 Task<Result<u64>> SimFile::do_size(Shared state) { co_return state->inode->content().size(); }
 
 Task<Result<void>> SimFile::do_go_direct(Shared state) {
-  co_await state->disk.delay();
+  co_await state->disk.delay(state->path);
   state->direct = true;
   co_return Result<void>();
 }
@@ -215,7 +215,7 @@ Task<Result<void>> SimFile::do_discard(Shared state, u64 offset, u64 length) {
     offset += count;
   }
   state->disk.changed();
-  co_await state->disk.delay();
+  co_await state->disk.delay(state->path);
   co_return Result<void>();
 }
 

@@ -17,6 +17,9 @@ using namespace std::chrono_literals;
 
 struct ServersWithDisks : ::testing::Test {
   explicit ServersWithDisks(bool fast_devices) : stage(3, 11, {}, fast_devices, 0, false, false, 3) {}
+  void use_reactors(unsigned count) {
+    for (const auto& server : stage.cluster.servers()) server->machine->set_reactors(count);
+  }
   void SetUp() override {
     log::set_sink([](log::Level, std::string_view) {});
   }
@@ -76,6 +79,40 @@ TEST_P(DataDisks, a_server_goes_on_without_one) {
 
   stage.cluster.crash_server(*stage.cluster.servers()[1]);
   Client& auditor = stage.cluster.add_client();
+  stage.cluster.start_client(auditor, [](Client&) {});
+  ASSERT_TRUE(stage.reach("a client comes", 1min, [&] { return auditor.ready; }));
+  stage.perform(auditor, stage.workload.audit(&auditor), 10min, "all is read without another server");
+}
+
+TEST_P(DataDisks, disks_on_several_reactors_stall_die_and_are_added) {
+  use_reactors(4);
+  stage.start_servers();
+  ASSERT_TRUE(stage.start(*stage.cluster.clients()[0]));
+  write_files("first");
+  Server& server = *stage.cluster.servers()[0];
+  const auto used = [&server](std::size_t disk) { return server.node->devices().at(disk).used; };
+
+  const u64 stalled = used(2), sound = used(1);
+  server.machine->stall_disk("data3", 3min);
+  write_files("beside_stall");
+  EXPECT_EQ(used(2), stalled) << "the writes have not waited for it";
+  EXPECT_GT(used(1), sound);
+  stage.cluster.world().run_for(3min);
+  await_whole();
+
+  server.has_added_disk = true;
+  stage.cluster.restart_server(server);
+  ASSERT_TRUE(stage.reach("the server serves with one more disk", 1min, [&] { return server.serves(); }));
+  await_whole();
+  write_files("beside_new");
+  EXPECT_GT(used(3), 0u);
+
+  server.machine->break_disk("data4");
+  write_files("beside_dead");
+  EXPECT_EQ(faults(), std::vector<std::string>{"data4"});
+  await_whole();
+  Client& auditor = stage.cluster.add_client();
+  stage.cluster.crash_server(*stage.cluster.servers()[1]);
   stage.cluster.start_client(auditor, [](Client&) {});
   ASSERT_TRUE(stage.reach("a client comes", 1min, [&] { return auditor.ready; }));
   stage.perform(auditor, stage.workload.audit(&auditor), 10min, "all is read without another server");

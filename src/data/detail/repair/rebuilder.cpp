@@ -26,6 +26,23 @@ Task<Result<void>> Rebuilder::seal(SealSegments op) {
   co_return Result<void>();
 }
 
+// A refused command may be the retry of one that was applied, with another change in between.
+Task<std::vector<HeldShard>> Rebuilder::not_in_table(SegmentId segment, std::vector<HeldShard> strips) {
+  FindSegments find;
+  find.segments.push_back(segment);
+  const auto found = co_await background_.router.call(shard_of(segment), std::move(find)).result();
+  if (!found) co_return std::vector<HeldShard>();  // the sweeps will judge them
+  std::vector<HeldShard> named;
+  for (const SegmentRecord& record : found->records) list_shards(record, named);
+  if (CFS_MUTANT(data_refused_retry_deletes_strips)) named.clear();
+  std::erase_if(strips, [&named](const HeldShard& strip) {
+    return std::ranges::any_of(named, [&strip](const HeldShard& other) {
+      return other.node == strip.node && other.key == strip.key;
+    });
+  });
+  co_return strips;
+}
+
 Task<Rebuilder::Outcome> Rebuilder::put(ShardTarget target, std::vector<Buffer> shards,
                                         Task<Result<void>> commit, std::vector<HeldShard> old) {
   const std::vector<ShardFailure> failures =
@@ -50,6 +67,7 @@ Task<Rebuilder::Outcome> Rebuilder::put(ShardTarget target, std::vector<Buffer> 
   } else if (outcome == Outcome::overtaken) {
     CFS_PROBE(data_repair_overtaken, "a segment was changed while new shards of it were written");
     list_shards(target, leftovers);
+    if (failures.empty()) leftovers = co_await not_in_table(target.segment, std::move(leftovers));
   }
   co_await remove_shards(background_.env, background_.nodes, std::move(leftovers));
   co_return outcome;

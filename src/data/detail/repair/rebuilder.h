@@ -32,6 +32,7 @@ class Rebuilder {
   runtime::Task<Result<std::vector<Buffer>>> make_shards(SegmentPtr record, std::vector<NodeId> nodes,
                                                          ShardMask lost);
   runtime::Task<Result<void>> seal(SealSegments op);
+  runtime::Task<std::vector<HeldShard>> not_in_table(SegmentId segment, std::vector<HeldShard> strips);
   // Writes `shards`, then runs `commit`, which puts them into the table in place of `old`.
   runtime::Task<Outcome> put(ShardTarget target, std::vector<Buffer> shards,
                              runtime::Task<Result<void>> commit, std::vector<HeldShard> old);

@@ -8,7 +8,7 @@
 #include "data/detail/background/segment_reads.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/tier/cold_store.h"
-#include "meta/operations.h"
+#include "meta/outbox_status.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -22,23 +22,32 @@ constexpr runtime::Duration kWhilePinned = 5s;
 constexpr runtime::Duration kSafeFor = 1500ms;
 constexpr runtime::Duration kProvedFor = 3s;
 constexpr runtime::Duration kFetchedFor = 400ms;    // the leaders of a node begin their rounds together
-constexpr int kRoundsOfProof = 4;                   // the first two finish what an earlier proof began
+constexpr int kRoundsOfProof = 3;                   // the first finishes what an earlier proof began
 constexpr runtime::Duration kRefreshWait = 1500ms;  // less than a router's timeout
 constexpr runtime::Duration kProveEvery = 10min;
 constexpr runtime::Duration kCopyProofEvery = 1min;
+// A newer safe point costs each idle shard a Raft entry. So it waits this long for each, unless space is
+// short.
+constexpr runtime::Duration kAdvancePerShard = 60ms;
+constexpr u64 kHurryFrom = 75;  // per cent of what a node may hold
 constexpr int kBatchesARound = 64;
 constexpr std::size_t kReclaimedAStep = 512;
 
-void SafePoints::observe(Hlc least, Hlc greatest) {
-  if (ceiling_ && least >= *ceiling_) {
-    two_ = std::max(two_, *candidate_);
-    candidate_.reset();
-    ceiling_.reset();
-  } else if (candidate_ && !ceiling_) {
-    ceiling_ = greatest;
+Hlc SafePoints::observe(const Round& round) {
+  Hlc least{~u64{0}};
+  bool has_all_arrived = candidate_.has_value();
+  for (const auto& [shard, status] : round) {
+    least = std::min({least, status.clock, status.delivered});
+    if (candidate_ && status.delivered < ceilings_.try_emplace(shard, status.clock).first->second)
+      has_all_arrived = false;
   }
-  if (!candidate_) candidate_ = least;
+  if (has_all_arrived) {
+    two_ = std::max(two_, *candidate_);
+    ceilings_.clear();
+  }
+  if (has_all_arrived || !candidate_) candidate_ = least;
   if (CFS_MUTANT(data_segment_safe_after_one_message)) two_ = least;
+  return least;
 }
 
 Task<std::optional<Hlc>> CachedSafePoint::get(Refresh refresh) {
@@ -207,8 +216,7 @@ Task<std::optional<Hlc>> Reclaimer::compute(FindSafePoint request) {
   co_return co_await computed_of_two_.get([this] { return prove_two_messages(); });
 }
 
-// Asks round after round without a pause. Then dead segments wait only for the differences between clocks,
-// not for the next round of run().
+// Asks round after round without a pause. Then dead segments do not wait for the next round of run().
 Task<std::optional<Hlc>> Reclaimer::prove_two_messages() {
   for (int round = 0; round < kRoundsOfProof; ++round)
     if (!co_await ask()) break;
@@ -217,15 +225,16 @@ Task<std::optional<Hlc>> Reclaimer::prove_two_messages() {
 
 Task<std::optional<Hlc>> Reclaimer::ask() {
   const auto lock = co_await asking_.lock();
-  const auto replies =
-      co_await cluster::ask_all_shards(background_.env, background_.router, meta::OutboxStatus());
-  if (!replies || replies->empty()) co_return std::nullopt;
-  Hlc least{~u64{0}}, greatest{};
-  for (const auto& [shard, reply] : *replies) {
-    least = std::min({least, reply.clock, reply.delivered});
-    greatest = std::max(greatest, reply.clock);
+  runtime::Env& env = background_.env;
+  if (env.now() >= next_advance_ || background_.any_node_fuller_than(kHurryFrom)) {
+    wanted_ = background_.wall();
+    next_advance_ = env.now() + kAdvancePerShard * background_.router.shard_count();
   }
-  points_.observe(least, greatest);
+  auto replies = co_await cluster::ask_all_shards(env, background_.router, meta::GetOutboxStatus{wanted_});
+  if (!replies && replies.error().code == Errc::unsupported)  // a leader of 0.4.0 or earlier
+    replies = co_await cluster::ask_all_shards(env, background_.router, meta::OutboxStatus());
+  if (!replies || replies->empty()) co_return std::nullopt;
+  const Hlc least = points_.observe(*replies);
   proved_ = std::max(proved_.value_or(Hlc{}), points_.of_two_messages());
   co_return least;
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "data/detail/background/background.h"
+#include "meta/operations.h"
 
 namespace claudefs::data {
 
@@ -13,17 +14,17 @@ namespace claudefs::data {
 // may still be on its way.
 class SafePoints {
  public:
-  // `least`: every shard's clock is past it, and what was emitted up to it has been applied. `greatest`: no
-  // shard's clock was past it when the shard answered.
-  void observe(Hlc least, Hlc greatest);
+  using Round = std::map<ShardId, meta::OutboxStatusReply>;  // of all shards
+  // Returns a moment that every shard's clock has passed, and up to which all messages have been applied.
+  Hlc observe(const Round& round);
   // Everything that was emitted up to this has been applied, and so have the messages that this caused.
   Hlc of_two_messages() const { return two_; }
 
  private:
   Hlc two_{};
-  std::optional<Hlc> candidate_;  // `least` of an earlier round
-  // The greatest clock of the round after it; the messages that `candidate_` caused are older.
-  std::optional<Hlc> ceiling_;
+  std::optional<Hlc> candidate_;  // what an earlier round has returned
+  // Each shard's clock in the round after it. The messages that `candidate_` caused there are not newer.
+  std::map<ShardId, Hlc> ceilings_;
 };
 
 // To shard 0's leader. It alone asks all shards, so their load does not grow with the number of nodes.
@@ -86,6 +87,8 @@ class Reclaimer {
       proved_;  // the newest point of two messages that this node has heard of; it serves as both
   runtime::Instant next_proof_, next_copy_;  // see prepare_for_outage()
   runtime::Mutex asking_;
+  Hlc wanted_{};  // the time to which idle shards must advance their clocks
+  runtime::Instant next_advance_{};
   SafePoints points_;
   std::map<ShardId, RateMeter> rates_;  // of the shards that are or were led here
   u64 reclaimed_ = 0;
