@@ -4,6 +4,7 @@
 
 namespace claudefs::meta {
 
+class ReadContext;
 class ShardService;
 
 // Like OutboxStatus, but it costs a Raft entry only if the shard's clock is before `at_least`.
@@ -15,5 +16,8 @@ struct GetOutboxStatus {
 };
 
 void serve_outbox_status(ShardService& service);
+
+// When the shard's last restore ended, or zero. An earlier status says nothing about the restored messages.
+Hlc restored_at(const ReadContext& state);
 
 }  // namespace claudefs::meta

@@ -177,6 +177,7 @@
 {"data_restarted_journal_trusted", "data: a node that came back empty counts as a journal's copy"},
 {"data_restore_drops_uploads", "data: a restore drops uploads that were in flight"},
 {"data_rewrites_unseen", "data: objects are given up for one that nobody has looked at"},
+{"data_safe_point_outlives_restore", "data: a restored shard frees data by a safe point from before its restore"},
 {"data_scrub_keeps_leftovers", "data: a damaged shard that nothing refers to is left to the sweeps"},
 {"data_scrub_repairs_nothing", "data: damage that scrubbing finds is only counted"},
 {"data_scrub_skips_journals", "data: scrubbing does not read the journal"},

@@ -240,6 +240,7 @@ constexpr UnitTest kUnitTests[] = {
     {"data_store_believed", "test_data", "Tier.ADamagedSegmentIsNotCached", true},
     {"data_delta_of_delta", "test_data", "Reduction.mutants_are_noticed"},
     {"data_refused_retry_deletes_strips", "test_data", "*ARefusedRetry*", true},
+    {"data_safe_point_outlives_restore", "test_data", "*ASafePointFromBeforeARestore*", true},
     {"data_segment_safe_after_one_message", "test_data",
      "Background.ASegmentStaysWhileTheIndexMayStillPointToIt", true},
     {"meta_run_fills_gaps", "test_meta", "*Content*", true},

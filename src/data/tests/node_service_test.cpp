@@ -7,6 +7,7 @@
 #include "data/tests/service_rig.h"
 #include "meta/commands.h"
 #include "meta/redundancy.h"
+#include "meta/restore.h"
 
 namespace claudefs::data {
 namespace node_service_test {
@@ -323,6 +324,33 @@ TEST(Background, ASegmentStaysWhileTheIndexMayStillPointToIt) {
   rig.shards.release(SegmentDelta::kKind, now());
   rig.world.run_for(1min);
   rig.expect_reads(plain, *stored);
+}
+
+// The backup has a commit whose references are under way. The new cluster has long proved a safe point.
+TEST(Background, ASafePointFromBeforeARestoreFreesNothing) {
+  Rig rig(3);
+  const Result<StoredChunks> stored = rig.wait(rig.io->store(noises(10, 90'000, 1)));
+  ASSERT_TRUE(stored);
+  const Hlc backup_time = hlc_of(rig.env.wall_now());
+  std::vector<decltype(MiniShard::rows)> backup;
+  for (u16 i = 0; i < rig.shards.count(); ++i) backup.push_back(rig.shards.shard(ShardId{i}).rows);
+  rig.world.run_for(15min);
+
+  rig.shards.hold(meta::ChunkDeltas::kKind);
+  rig.shards.shard(ShardId{0}).set_hlc(backup_time);
+  rig.shards.emit(ShardId{0}, ShardId{1}, meta::ChunkDeltas(), backup_time);
+  for (u16 i = 0; i < rig.shards.count(); ++i) {
+    MiniShard& shard = rig.shards.shard(ShardId{i});
+    shard.set_hlc(hlc_of(rig.env.wall_now()));
+    shard.rows.clear();
+    ASSERT_TRUE(
+        (*all_commands().find_command(meta::BeginRestore::kKind))(shard, wire::encode(meta::BeginRestore())));
+    shard.rows.merge(backup[i]);
+    ASSERT_TRUE(
+        (*all_commands().find_command(meta::EndRestore::kKind))(shard, wire::encode(meta::EndRestore())));
+  }
+  rig.world.run_for(3min);
+  EXPECT_EQ(rig.shards.segment(stored->chunks[0].ref.hint.segment).state, SegmentState::sealed);
 }
 
 // Small files are mostly one new chunk each, so a proposal for each chunk would show in their speed.

@@ -1,6 +1,7 @@
 #include "meta/detail/outbox.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
+#include "meta/detail/restoring.h"
 #include "meta/ops/prepared_steps.h"
 #include "meta/outbox_status.h"
 #include "meta/shard_service.h"
@@ -78,11 +79,16 @@ Result<OutboxStatusReply> apply_outbox_status(ApplyContext& context, const Outbo
 runtime::Task<Result<Buffer>> get_outbox_status(ShardService* service, ShardId shard, Buffer body) {
   const GetOutboxStatus op = co_await wire::decode<GetOutboxStatus>(body);
   co_await service->barrier(shard);
-  ShardMachine::Reads reads = [](const ReadContext& state) { (void)read_outbox_status(state, Hlc{}); };
+  ShardMachine::Reads reads = [](const ReadContext& state) {
+    (void)state.get(restoring_key());
+    (void)read_outbox_status(state, Hlc{});
+  };
   co_await service->machine(shard)->warm_if_cold(std::move(reads));
   const ShardMachine* const machine = service->machine(shard);
-  if (machine != nullptr && machine->last_hlc() >= op.at_least)
+  if (machine != nullptr && machine->last_hlc() >= op.at_least) {
+    if (machine->reader().get(restoring_key())) co_return fail(being_restored());  // its outbox is incomplete
     co_return wire::encode(read_outbox_status(machine->reader(), machine->last_hlc()));
+  }
   co_return wire::encode(co_await service->propose_op(shard, OutboxStatus()));
 }
 

@@ -11,6 +11,7 @@
 #include "meta/nodes.h"
 #include "meta/operation_table.h"
 #include "meta/ops/propose_if_known.h"
+#include "meta/outbox_status.h"
 #include "meta/restored_rows.h"
 
 namespace claudefs::meta {
@@ -20,6 +21,7 @@ constexpr std::size_t kRemovedAtOnce = 10'000;
 
 const std::string kCopiesRow = Key(Table::machine).text("C").take();
 const std::string kClaimedRow = Key(Table::machine).text("N").take();
+const std::string kRestoredAtRow = Key(Table::machine).text("E").take();
 const std::string kKeepRow = Key(Table::machine).text("K").take();
 
 // The replica's own rows, which nodes the new cluster has, and which copies there are now.
@@ -106,11 +108,16 @@ Result<Nothing> apply_end_restore(ApplyContext& context, const EndRestore& op) {
     ++map.epoch;
     context.store(nodes_key(), map);
   }
+  if (context.get(restoring_key())) context.store(kRestoredAtRow, NumberRecord{context.hlc().value});
   context.remove(restoring_key());
   return Nothing{};
 }
 
 }  // namespace
+
+Hlc restored_at(const ReadContext& state) {
+  return Hlc{state.load<NumberRecord>(kRestoredAtRow).value_or(NumberRecord{}).value};
+}
 
 std::optional<NoteCopies> noted_copies(const ReadContext& context) {
   return context.load<NoteCopies>(kCopiesRow);

@@ -34,6 +34,7 @@ class SharedStrips {
   bool is_readable() const { return state_ == State::readable; }
   bool is_summarized() const { return is_summarized_; }  // see StripIndex::Totals
   u32 version(const ShardKey& key) const { return versions_[slot_of(key)]; }
+  void close() { state_ = State::closed; }  // for good
 
   // For the owner.
   void change_files(const std::function<void(Files&)>& change) {
@@ -43,10 +44,10 @@ class SharedStrips {
   }
   void outdate(const ShardKey& key) { ++versions_[slot_of(key)]; }
   void open() {  // once the index is checked
-    if (state_ == State::checking) state_ = State::readable;
+    State expected = State::checking;
+    state_.compare_exchange_strong(expected, State::readable);
   }
   void mark_summarized() { is_summarized_ = true; }
-  void close() { state_ = State::closed; }  // for good
 
  private:
   enum class State : u8 { checking, readable, closed };
