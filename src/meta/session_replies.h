@@ -9,7 +9,6 @@
 
 namespace claudefs::meta {
 
-Result<Buffer> join_keep_alive_replies(const std::vector<Buffer>& replies);
 Result<Buffer> join_session_lists(const std::vector<Buffer>& replies);  // of AskSessions
 
 }  // namespace claudefs::meta

@@ -1,10 +1,10 @@
 #include "node/node_wide_calls.h"
 
-#include "base/mutant.h"
 #include "cluster/shard_call.h"
 #include "meta/lease_operations.h"
 #include "meta/node_usage.h"
 #include "meta/session_replies.h"
+#include "meta/shared_sessions.h"
 #include "qos/messages.h"
 #include "runtime/deadline.h"
 #include "site/service.h"
@@ -46,8 +46,7 @@ Task<Result<net::Reply>> gather_replies(NodeReactor* main, unsigned reactors, Jo
                                         const net::MethodTable::Handler* own, net::Request request) {
   std::vector<Task<Result<net::Reply>>> calls;
   calls.push_back((*own)(request));
-  if (!CFS_MUTANT(node_answers_without_partitions))
-    for (unsigned index = 1; index < reactors; ++index) calls.push_back(ask_reactor(main, index, request));
+  for (unsigned index = 1; index < reactors; ++index) calls.push_back(ask_reactor(main, index, request));
   std::vector<Result<net::Reply>> replies =
       co_await runtime::join_all(main->env.executor(), std::move(calls));
   std::vector<Buffer> bodies;
@@ -78,11 +77,11 @@ void route_shard_requests(NodeReactor& reactor) {
                             });
 }
 
-void gather_node_wide_calls(NodeReactor& main) {
+void gather_node_wide_calls(NodeReactor& main, meta::ShardService& shards) {
   const unsigned all = runtime::reactors_of(main.env).count();
   unsigned with_partitions = 1;
   while (with_partitions < all && net::runs_partitions(with_partitions, all)) ++with_partitions;
-  gather_method(main, with_partitions, meta::KeepAlive::kMethod, meta::join_keep_alive_replies);
+  meta::answer_keep_alives_for_all(shards, std::bind_front(ask_reactor, &main));
   gather_method(main, with_partitions, meta::AskSessions::kMethod, meta::join_session_lists);
   gather_method(main, with_partitions, meta::NodeUsage::kMethod, meta::join_node_usage);
   gather_method(main, with_partitions, site::kQueueEndsMethod, site::join_queue_ends);

@@ -62,7 +62,7 @@ Task<Result<void>> Partitions::on_each(Task<Result<void>> (*step)(ReactorService
 }
 
 Task<Result<void>> Partitions::open() {
-  gather_node_wide_calls(reactors_.main());
+  gather_node_wide_calls(reactors_.main(), main().shards());
   (void)parts_.clock.now();
   const NodeReactors::Step create = [this, first = news()](NodeReactor* reactor) {
     if (reactor->index != 0)

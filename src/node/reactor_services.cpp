@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "data/messages.h"
 #include "meta/level.h"
+#include "meta/shared_sessions.h"
 #include "node/node.h"
 #include "node/node_wide_calls.h"
 #include "node/shard_spreader.h"
@@ -63,6 +64,7 @@ void ReactorServices::create_services(const ReactorServices* main) {
   store::Kv& kv = own_kv_ ? *own_kv_ : parts_.kv;
   shards_ = meta::ShardService::create({env_, parts_.raft, *router_, reactor_.methods, kv, parts_.table},
                                        options.spec.shards);
+  if (main != nullptr) meta::share_sessions(*shards_, main->shards());
   route_shard_requests(reactor_);
   meta::SplitPolicy split = options.split;
   split.figures = splits_;

@@ -154,7 +154,8 @@ class Core {
   // State.
   bool is_leader() const { return role_ == Role::leader; }
   // True if the leader lease holds, and all entries that were committed before this term are known to be.
-  bool holds_lease(Instant now) const;
+  bool holds_lease(Instant now) const { return now < lease_end(now); }
+  Instant lease_end(Instant now) const;  // unless leadership ends or is transferred before
   bool is_transferring() const { return transfer_to_.value != 0; }
   bool needs_snapshot() const { return needs_snapshot_; }
   Term term() const { return hard_.term; }

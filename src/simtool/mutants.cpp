@@ -27,6 +27,8 @@ struct UnitTest {
   bool fails_with_it = false;
 };
 constexpr UnitTest kUnitTests[] = {
+    {"raft_sign_", "test_simulator", "Renewals.*", true},
+    {"meta_board_", "test_simulator", "Renewals.*", true},
     {"replay_", "test_simulator", "OutageJobs.the_oracle_notices_seeded_bugs"},
     {"recovery_drops_outcome", "test_client", "RecoveryTest.*", true},
     {"recovery_forgets_snapshot", "test_simulator", "Names/KilledMount.*", true},

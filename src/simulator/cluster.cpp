@@ -146,7 +146,8 @@ void Cluster::start_server(Server& server) {
     return ImageKv::open_with_stalls(env, std::move(directory), &server.store_stalled);
   };
   if (options_.encrypted) options.keys.initial = node::KeySource::cluster_file;
-  options.register_methods = [this](node::Node& node, net::MethodTable&) {
+  options.register_methods = [this, &server](node::Node& node, net::MethodTable& methods) {
+    renewals_.watch(server, methods);
     watch_evictions(node.operations());
   };
   options.reads = server.reads;

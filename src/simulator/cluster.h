@@ -16,6 +16,7 @@
 #include "sim/node.h"
 #include "simulator/kernel.h"
 #include "simulator/object_store.h"
+#include "simulator/renewal_oracle.h"
 
 namespace claudefs::simulator {
 
@@ -152,6 +153,7 @@ class Cluster {
   bool is_evicted(InodeId file) const { return evicted_.contains(file); }
 
   sim::FabricSwitch& fabric() { return *fabric_; }
+  const RenewalOracle& renewals() const { return renewals_; }
   bool all_serve() const;
   // The replica of a shard at a server; nullptr if the server has none or does not serve.
   meta::ShardMachine* machine(Server& server, ShardId shard);
@@ -177,6 +179,7 @@ class Cluster {
   std::shared_ptr<sim::FabricSwitch> fabric_ = std::make_shared<sim::FabricSwitch>();
   std::function<void()> on_serving_;
   std::set<InodeId> evicted_;
+  RenewalOracle renewals_{*this};
   std::vector<std::unique_ptr<Server>> servers_;
   std::vector<std::unique_ptr<Client>> clients_;
 };

@@ -145,6 +145,7 @@ class Run {
 
   void check(bool thoroughly) {
     const Complain complain = this->complain();
+    for (const std::string& violation : cluster_.renewals().violations()) complain(violation);
     if (!reach("all servers serve again", kServesWithin, [this] { return cluster_.all_serve(); })) return;
     reach("operations end, such as " + workload_.oldest_operation(), kOperationsEndWithin,
           [this] { return workload_.idle(); });

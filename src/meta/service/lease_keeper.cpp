@@ -92,6 +92,10 @@ void LeaseKeeper::begin_leading(ShardId shard, Term term) {
   });
   if (!CFS_MUTANT(new_leader_does_not_wait)) led->unreclaimed = led->attached;
   led_[shard] = led;
+  if (is_on_board()) {
+    led->sign = raft::leader_sign(raft_, shard);
+    board_->begin_leading(shard, term, led->sign);
+  }
   for (const SessionId session : led->unreclaimed)
     scope_.spawn(push(session, LeaderChanged::kMethod, wire::encode(LeaderChanged{})));
 }
@@ -99,6 +103,7 @@ void LeaseKeeper::begin_leading(ShardId shard, Term term) {
 void LeaseKeeper::end_leading(ShardId shard) {
   const auto at = led_.find(shard);
   if (at == led_.end()) return;
+  if (is_on_board()) board_->end_leading(shard);
   at->second->over = true;
   at->second->changed.notify_all();
   at->second->lock_turns_changed.notify_all();
@@ -272,7 +277,8 @@ runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId hol
   const Recall message{holder, inode, ++led->sequence, led->term, keep_read, by_servers};
   const Buffer body =
       wire::encode(RecallWithMode{message, led->table.mode_of(inode, holder) == LeaseMode::write});
-  bool is_overdue = false, is_first = true;
+  bool is_first = true;
+  std::optional<Withheld> overdue;
   while (!led->over && led->table.holds_more(inode, holder, to)) {
     const runtime::Duration waited = awake_for(begun);
     if (is_silent(*led, holder)) {
@@ -284,10 +290,8 @@ runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId hol
     }
     if (led->over || !led->table.holds_more(inode, holder, to)) break;
     // A client must not trust any lease by the time it is fenced, so stop prolonging them now.
-    if (!is_overdue && waited > kRecallAnswered - kSessionSilent && !CFS_MUTANT(overdue_leases_prolonged)) {
-      is_overdue = true;
-      ++led->overdue[holder];
-    }
+    if (!overdue && waited > kRecallAnswered - kSessionSilent && !CFS_MUTANT(overdue_leases_prolonged))
+      overdue.emplace(*this, led, holder);
     const auto heard = heard_.find(holder);
     std::shared_ptr<net::Channel> channel;
     if (heard != heard_.end() && std::exchange(is_first, false)) channel = heard->second.granted_over.lock();
@@ -301,7 +305,6 @@ runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId hol
     }
     if (answer.error().code != Errc::timed_out && !is_direct) co_await env_.executor().sleep(100ms);
   }
-  if (is_overdue && --led->overdue[holder] == 0) led->overdue.erase(holder);
   led->table.end_recall(inode, holder);
   led->changed.notify_all();
 }

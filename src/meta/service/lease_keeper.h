@@ -16,8 +16,10 @@
 #include "meta/service/lock_queue.h"
 #include "meta/service/lock_waits.h"
 #include "meta/service/purge_watch.h"
+#include "meta/service/session_board.h"
 #include "meta/shard_service.h"
 #include "meta/shared_directory.h"
+#include "meta/shared_sessions.h"
 #include "meta/snapshots.h"
 #include "runtime/scope.h"
 #include "runtime/sync.h"
@@ -60,9 +62,10 @@ struct LedShard {
   std::set<SessionId> attached;  // sessions that may hold something here
   // May have held leases under the former leader, and have not reclaimed them.
   std::set<SessionId> unreclaimed;
-  std::set<SessionId> fencing;  // a proposal to fence them is under way
-  // Number of recalls that it answers too late; meanwhile its leases are not prolonged.
-  std::map<SessionId, u32> overdue;
+  std::set<SessionId> fencing;                   // a proposal to fence them is under way
+  std::map<SessionId, u32> withheld;             // see LeaseKeeper::Withheld
+  std::shared_ptr<const raft::LeaderSign> sign;  // null: the shard is not on a SessionBoard
+  std::optional<std::pair<Hlc, u32>> described;  // there: when its quota limits changed, and its level
   LeaseTable table;
   std::map<VolumeId, SnapshotWindow> snapshots;
   u64 sequence = 0;
@@ -90,6 +93,12 @@ class LeaseKeeper {
   void end_leading(ShardId shard);
   void note_keep_alives_pass();  // see ShardService
   void note_granted_over(SessionId session, const std::weak_ptr<net::Channel>& channel);
+
+  // See meta/shared_sessions.h. Only the main reactor has `ask`.
+  void share(std::shared_ptr<SessionBoard> board, AskReactor ask);
+  const std::shared_ptr<SessionBoard>& board() const { return board_; }
+  void want_keep_alives();
+  void note_applied(ShardId shard);  // a command, before its reply
 
   // True for the kinds of requests that serve() answers.
   static bool serves(u16 kind);
@@ -149,7 +158,6 @@ class LeaseKeeper {
  private:
   void note_contention(LedShard& led, InodeId inode);
   bool is_contended(const LedShard& led, InodeId inode) const;
-  runtime::Task<Result<net::Reply>> keep_alive(net::Request request);
   runtime::Task<Result<net::TypedReply<AskSessions::Reply>>> describe_sessions();
   runtime::Task<Result<Buffer>> acquire(cluster::ShardRequest request, cluster::LeaseGrants* grants);
   Result<Buffer> answer_acquire(LedShard& led, SessionId session, const AcquireLockLease& op,
@@ -160,6 +168,30 @@ class LeaseKeeper {
   runtime::Task<Result<Buffer>> detach(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> detach_idle(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> resume(cluster::ShardRequest request);
+
+  // lease_renewal.cpp
+  // While it exists, the session's leases in the shard are not renewed: a fence may come at any time.
+  class Withheld {
+   public:
+    Withheld(LeaseKeeper& keeper, LedPtr led, SessionId session);  // `led` may be null
+    Withheld(const Withheld&) = delete;
+    Withheld& operator=(const Withheld&) = delete;
+    ~Withheld();
+
+   private:
+    const LedPtr led_;
+    const SessionId session_;
+  };
+  runtime::Task<Result<net::Reply>> keep_alive(net::Request request);
+  bool note_heard(KeepAlive& message, const net::Request& request);
+  runtime::Task<Result<RoutedKeepAliveReply>> renew_here(SessionId session);
+  runtime::Task<Result<RoutedKeepAliveReply>> renew_at(unsigned reactor, SessionId session,
+                                                       net::Request request);
+  void renew(LedShard& led, SessionId session, RoutedKeepAliveReply& reply);
+  bool is_on_board() const { return board_ != nullptr && reactor_ != 0; }  // the shards of this reactor
+  void vouch(LedShard& led, SessionId session, Standing standing);
+  void withdraw(const LedShard& led, SessionId session);  // at each change of what renew() reads of a session
+  void describe(LedShard& led);
 
   // lease_locks.cpp
   runtime::Task<Result<Buffer>> set_lock(cluster::ShardRequest request);
@@ -215,7 +247,10 @@ class LeaseKeeper {
   runtime::Task<void> free_left_locks(LedPtr led, SessionId session);
   bool is_fenced(ShardId shard, SessionId session) const;
   runtime::Duration awake_for(runtime::Instant since) const;
-  bool is_silent(const LedShard& led, SessionId session) const;
+  struct Heard;
+  runtime::Instant last_heard(SessionId session, const Heard& heard) const;
+  bool is_silent(const LedShard& led, SessionId session);
+  void forget_unheard(runtime::Instant now);
   runtime::Task<void> watch_sessions();
   runtime::Task<void> push(SessionId session, u16 method, Buffer body);
 
@@ -232,7 +267,7 @@ class LeaseKeeper {
   runtime::Env& env_;
   std::map<ShardId, LedPtr> led_;
   struct Heard {
-    runtime::Instant at{};
+    runtime::Instant at{};  // by this reactor; see last_heard()
     std::weak_ptr<net::Channel> channel;
     std::weak_ptr<net::Channel> granted_over;  // spares a recall the way through the main reactor
     std::shared_ptr<const net::Subject> from;
@@ -241,6 +276,11 @@ class LeaseKeeper {
     bool knows_bulk_recall = true;
   };
   std::map<SessionId, Heard> heard_;
+  std::shared_ptr<SessionBoard> board_;  // null: one reactor has all shards
+  AskReactor ask_;
+  unsigned reactor_ = 0;
+  u64 nodes_epoch_ = 0;
+  LogIndex nodes_read_at_{};  // of shard 0
   LockWaits waits_;
   std::map<VolumeId, std::shared_ptr<FlushRound>> flush_rounds_;
   runtime::Instant awake_since_{};                      // when this process last went on after standing still

@@ -85,7 +85,8 @@ runtime::Task<Result<Buffer>> LeaseKeeper::set_lock(cluster::ShardRequest reques
 bool LeaseKeeper::may_have_closes(const LedShard& led, SessionId holder) const {
   const auto heard = heard_.find(holder);
   return !led.over && led.attached.contains(holder) && heard != heard_.end() &&
-         heard->second.silent_after >= kSessionSilent && awake_for(heard->second.at) < kHolderIsLate;
+         heard->second.silent_after >= kSessionSilent &&
+         awake_for(last_heard(holder, heard->second)) < kHolderIsLate;
 }
 
 runtime::Task<void> LeaseKeeper::ask_to_finish_closes(LedPtr led, SessionId holder, InodeId inode,

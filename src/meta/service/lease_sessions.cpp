@@ -5,13 +5,10 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
 #include "meta/detail/suspension.h"
-#include "meta/detail/volumes.h"
 #include "meta/level.h"
-#include "meta/nodes.h"
 #include "meta/replay.h"
 #include "meta/service/lease_keeper.h"
 #include "meta/session_routes.h"
-#include "meta/session_volume.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::meta {
@@ -44,14 +41,40 @@ void LeaseKeeper::note_granted_over(SessionId session, const std::weak_ptr<net::
   if (const auto heard = heard_.find(session); heard != heard_.end()) heard->second.granted_over = channel;
 }
 
-bool LeaseKeeper::is_silent(const LedShard& led, SessionId session) const {
-  runtime::Instant last = led.since;
+runtime::Instant LeaseKeeper::last_heard(SessionId session, const Heard& heard) const {
+  return is_on_board() ? std::max(heard.at, board_->heard(session).value_or(heard.at)) : heard.at;
+}
+
+// After true, only this reactor renews the session's leases in the shard.
+bool LeaseKeeper::is_silent(const LedShard& led, SessionId session) {
   const auto heard = heard_.find(session);
-  if (heard == heard_.end()) return awake_for(last) > kSessionSilent;
-  return awake_for(std::max(last, heard->second.at)) > heard->second.silent_after;
+  const bool is_known = heard != heard_.end();
+  const runtime::Duration limit = is_known ? heard->second.silent_after : kSessionSilent;
+  if (awake_for(is_known ? std::max(led.since, heard->second.at) : led.since) <= limit) return false;
+  if (!is_on_board() || CFS_MUTANT(meta_partition_forgets_keep_alive)) return true;
+  const auto later = board_->heard_or_withdraw(led.shard, session, env_.now() - limit);
+  if (later && is_known) heard->second.at = *later;
+  return !later;
+}
+
+// A session that was heard so long ago is silent, and so is one without an entry.
+void LeaseKeeper::forget_unheard(runtime::Instant now) {
+  for (auto entry = heard_.begin(); entry != heard_.end();) {
+    auto& [session, heard] = *entry;
+    const runtime::Duration kept = heard.channel.expired() ? kSessionSilent : kConnectedKept;
+    if (now - heard.at > kept) heard.at = last_heard(session, heard);
+    if (now - heard.at <= kept) {
+      ++entry;
+      continue;
+    }
+    if (ask_) board_->erase(session);
+    if (is_on_board()) board_->introduce_again(reactor_, session);
+    entry = heard_.erase(entry);
+  }
 }
 
 void LeaseKeeper::forget_session(LedShard& led, SessionId session) {
+  withdraw(led, session);
   led.attached.erase(session);
   led.unreclaimed.erase(session);
   led.table.drop_session(session);
@@ -69,6 +92,7 @@ runtime::Task<void> LeaseKeeper::fence(LedPtr led, SessionId session, std::strin
     co_await env_.executor().sleep(50ms);
     co_return;
   }
+  withdraw(*led, session);
   const bool may_return = level_of(service_.machine(led->shard)->reader()) >= kReplayLevel;
   auto proposal = may_return ? service_.propose_op(led->shard, SuspendSession{session})
                              : service_.propose_op(led->shard, FenceSession{session});
@@ -99,6 +123,7 @@ runtime::Task<void> LeaseKeeper::watch_sessions() {
       end_abandoned_watches(*led, now);
       lock_released_all(*led);  // places, turns and patience run out
       led->contested.forget_idle(now);
+      if (led->described && !led->sign->is_quiescent(now)) note_applied(shard);  // its proposer may be gone
       std::erase_if(led->sweeps, [now](const auto& sweep) { return sweep.second.until < now; });
     }
     std::vector<std::pair<LedPtr, SessionId>> silent;
@@ -110,10 +135,7 @@ runtime::Task<void> LeaseKeeper::watch_sessions() {
         const bool too_late = led->unreclaimed.contains(session) && awake_for(led->since) > kSessionSilent;
         if (is_silent(*led, session) || too_late) silent.emplace_back(led, session);
       }
-    // A session that was heard so long ago is silent, and so is one without an entry.
-    std::erase_if(heard_, [&](const auto& entry) {
-      return now - entry.second.at > (entry.second.channel.expired() ? kSessionSilent : kConnectedKept);
-    });
+    forget_unheard(now);
     for (const auto& [led, session] : silent)
       if (!led->fencing.contains(session)) scope_.spawn(fence(led, session, "it is silent"));
   }
@@ -142,65 +164,17 @@ runtime::Task<Result<net::TypedReply<AskSessions::Reply>>> LeaseKeeper::describe
   net::TypedReply<AskSessions::Reply> out;
   for (const auto& [session, heard] : heard_) {
     const std::shared_ptr<net::Channel> channel = heard.channel.lock();
-    if (channel == nullptr || env_.now() - heard.at > kSessionSilent) continue;
+    const runtime::Instant at = last_heard(session, heard);
+    if (channel == nullptr || env_.now() - at > kSessionSilent) continue;
     AskSessions::Session each{.id = session, .address = channel->peer_address(), .about = heard.about};
     if (heard.from) each.client = heard.from->client;
     if (heard.from) each.rights = heard.from->rights;
-    each.silent_ms = static_cast<u64>((env_.now() - heard.at) / 1ms);
+    each.silent_ms = static_cast<u64>((env_.now() - at) / 1ms);
     each.read_leases = held[session].read;
     each.write_leases = held[session].write;
     out.message.sessions.push_back(std::move(each));
   }
   co_return out;
-}
-
-runtime::Task<Result<net::Reply>> LeaseKeeper::keep_alive(net::Request request) {
-  KeepAlive message = co_await wire::decode<KeepAlive>(request.body);
-  const SessionId session = message.session;
-  co_await check_owner(*request.from, session);
-  Heard& heard = heard_[session];
-  if (!keep_alives_passed_ || !CFS_MUTANT(meta_partition_forgets_keep_alive)) heard.at = env_.now();
-  heard.channel = request.channel;
-  heard.from = request.from;
-  heard.about = std::move(message.about);
-  if (message.silent_ms != 0)
-    heard.silent_after = std::min<runtime::Duration>(kSessionSilent, message.silent_ms * 1ms);
-  for (const KeepAlive::Release& release : message.released)
-    if (const LedPtr led = this->led(release.inode.shard()); led != nullptr && led->term == release.term)
-      led->table.release(release.inode, session, release.sequence);
-  RoutedKeepAliveReply reply;
-  std::vector<LedPtr> all;
-  for (const auto& [shard, led] : led_) all.push_back(led);
-  for (const LedPtr& led : all) {
-    // Let a quiescent group sleep: nobody has used its leases for long, and they may run out.
-    if (raft_.status(led->shard).quiescent && !led->unreclaimed.contains(session)) continue;
-    // Only the current leader may prolong leases.
-    bool leads = raft_.holds_lease(led->shard);
-    if (!leads) leads = (co_await raft_.read_barrier(led->shard).result()).has_value();
-    if (!leads) continue;
-    if (led->over) continue;
-    const ReadContext& state = service_.machine(led->shard)->reader();
-    const auto record = state.load<SessionRecord>(session_key(session)).value_or(SessionRecord{});
-    reply.fenced |= record.fenced;
-    if (reply.level == 0) reply.level = level_of(state);  // a client may not reach shard 0
-    if (!record.attached || led->fencing.contains(session) || led->overdue.contains(session)) continue;
-    const auto limited = state.load<LimitedRecord>(limited_key()).value_or(LimitedRecord{});
-    reply.shards.push_back({led->shard, led->term, led->unreclaimed.contains(session), limited.changed});
-  }
-  for (const auto& [shard, led] : led_) {
-    reply.led.push_back(shard);
-    reply.monitors_session |= led->attached.contains(session);
-  }
-  // Any replica of shard 0 can answer this. The client acts on the first node that says so.
-  const ShardMachine* records = service_.machine(ShardId{0});
-  if (records != nullptr && records->applied() != LogIndex{}) {
-    reply.volume_deleted = is_deleted(records->reader(), volume_of(session));
-    reply.volume_version = load_volume(records->reader(), volume_of(session)).value_or(Volume{}).version;
-    reply.nodes_epoch = load_nodes(records->reader()).value_or(cluster::NodeMap{}).epoch;
-    reply.level = std::max(reply.level, level_of(records->reader()));
-  }
-  reply.clock = static_cast<u64>(env_.wall_now().ns);
-  co_return net::Reply{wire::encode(reply), {}};
 }
 
 runtime::Task<Result<Buffer>> LeaseKeeper::attach(cluster::ShardRequest request) {
@@ -210,11 +184,13 @@ runtime::Task<Result<Buffer>> LeaseKeeper::attach(cluster::ShardRequest request)
   const LedPtr led = this->led(request.shard);
   if (led == nullptr) co_return reply;
   led->attached.insert(op.session);
+  withdraw(*led, op.session);
   co_return wire::encode(snapshots_under_way(*led, op.session));
 }
 
 runtime::Task<Result<Buffer>> LeaseKeeper::detach(cluster::ShardRequest request) {
   const FenceSession op = co_await wire::decode<FenceSession>(request.body);
+  const Withheld withheld(*this, led(request.shard), op.session);
   Buffer reply = co_await service_.propose(request.shard, request.kind, {}, request.body);
   if (const LedPtr led = this->led(request.shard)) forget_session(*led, op.session);
   co_return reply;
@@ -223,6 +199,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::detach(cluster::ShardRequest request)
 runtime::Task<Result<Buffer>> LeaseKeeper::detach_idle(cluster::ShardRequest request) {
   if (level_of(service_.machine(request.shard)->reader()) < kSessionRoutesLevel)
     co_return fail(Errc::unsupported, kNeedsLevel);
+  const Withheld withheld(*this, led(request.shard), request.id.session);
   Buffer reply = co_await service_.propose(request.shard, request.kind, request.id, request.body);
   // The reply may be the recorded one of an earlier copy, and the session may have attached again since.
   const auto record =
@@ -250,6 +227,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::resume(cluster::ShardRequest request)
   claims.changes = load_suspension(state, op.expired).value_or(SuspensionRecord{}).locked;
   Guard guard;
   if (!claims.changes.empty()) guard = co_await admit(request.shard, successor, std::move(claims));
+  const Withheld withheld(*this, led(request.shard), op.expired);
   Buffer reply = co_await service_.propose(request.shard, request.kind, request.id, request.body);
   if (const LedPtr led = this->led(request.shard)) forget_session(*led, op.expired);
   co_return reply;

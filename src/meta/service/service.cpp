@@ -523,6 +523,7 @@ runtime::Task<Result<Buffer>> Service::propose(ShardId shard, u16 kind, cluster:
     const Hlc stamp = std::max(hlc_of(parts_.env.wall_now()), Hlc{cause.value + 1});
     const ProposedCommand entry{{kind, stamp, id, body}, true};
     const Buffer reply = co_await parts_.raft.propose(shard, wire::encode(entry));
+    leases_.note_applied(shard);
     Outcome outcome = co_await wire::decode<Outcome>(reply);
     if (outcome.code == Errc::ok) co_return std::move(outcome.body);
     if (outcome.code != Errc::quota_exceeded) co_return fail(outcome.code, std::move(outcome.text));

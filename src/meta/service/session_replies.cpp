@@ -1,30 +1,10 @@
 #include "meta/session_replies.h"
 
-#include <algorithm>
 #include <map>
 
-#include "meta/session_routes.h"
+#include "meta/lease_operations.h"
 
 namespace claudefs::meta {
-
-Result<Buffer> join_keep_alive_replies(const std::vector<Buffer>& replies) {
-  TRY_ASSIGN(RoutedKeepAliveReply all, wire::decode<RoutedKeepAliveReply>(replies.front()));
-  for (std::size_t i = 1; i < replies.size(); ++i) {
-    if (replies[i].empty()) {
-      all.monitors_session = true;  // that reactor is late, and may need further keep-alives
-      continue;
-    }
-    TRY_ASSIGN(const RoutedKeepAliveReply part, wire::decode<RoutedKeepAliveReply>(replies[i]));
-    all.shards.insert(all.shards.end(), part.shards.begin(), part.shards.end());
-    all.led.insert(all.led.end(), part.led.begin(), part.led.end());
-    all.fenced |= part.fenced;
-    all.monitors_session |= part.monitors_session;
-    all.level = std::max(all.level, part.level);
-  }
-  std::ranges::sort(all.shards, {}, &KeepAliveReply::Shard::shard);
-  std::ranges::sort(all.led);
-  return wire::encode(all);
-}
 
 Result<Buffer> join_session_lists(const std::vector<Buffer>& replies) {
   std::map<SessionId, AskSessions::Session> sessions;

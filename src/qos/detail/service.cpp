@@ -5,6 +5,7 @@
 #include "meta/lease_operations.h"
 #include "meta/level.h"
 #include "meta/names.h"
+#include "meta/shared_sessions.h"
 #include "meta/tenants.h"
 #include "qos/detail/connections.h"
 #include "qos/detail/coordinator.h"
@@ -122,6 +123,7 @@ class ServiceImpl final : public Service {
   }
 
   Task<Result<net::TypedReply<net::Empty>>> on_announcement(AnnounceRules message, net::Request) {
+    if (!enforcer_.is_active()) meta::want_keep_alives(parts_.shards);  // to learn who pays for a connection
     enforcer_.announce(message.version);
     background_.announce(message.version, SessionId{});
     connections_.forget_closed();

@@ -6,14 +6,14 @@
 
 namespace claudefs::raft {
 
-bool Core::holds_lease(Instant now) const {
-  if (role_ != Role::leader || is_transferring() || commit_ < term_start_) return false;
-  if (CFS_MUTANT(raft_quiescent_leader_keeps_lease) && quiescent_) return true;
-  if (CFS_MUTANT(raft_lease_never_ends)) return true;
+Instant Core::lease_end(Instant now) const {
+  if (role_ != Role::leader || is_transferring() || commit_ < term_start_) return now;
+  if (CFS_MUTANT(raft_quiescent_leader_keeps_lease) && quiescent_) return Instant::never();
+  if (CFS_MUTANT(raft_lease_never_ends)) return Instant::never();
   const u64 heard = std::min(quorum_stamp(), static_cast<u64>(now.ns));
   i64 length = options_.election_timeout.count() - options_.lease_drift_max.count();
   if (CFS_MUTANT(raft_lease_ignores_drift)) length *= 2;
-  return static_cast<i64>(heard) + length > now.ns;
+  return {static_cast<i64>(heard) + length};
 }
 
 bool Core::read(u64 id, Instant now) {

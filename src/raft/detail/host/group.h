@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "raft/core.h"
+#include "raft/leader_sign.h"
 #include "raft/state_machine.h"
 #include "runtime/sync.h"
 #include "runtime/trace.h"
@@ -33,6 +34,7 @@ struct HostedGroup {
   bool announced = false;
   Term announced_term{};
   runtime::Instant led_since{};
+  const std::shared_ptr<LeaderSign> sign = std::make_shared<LeaderSign>();
 
   struct Proposal {
     Term term;

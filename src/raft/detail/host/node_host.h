@@ -51,6 +51,8 @@ class NodeHost final : public Host {
   std::map<NodeId, runtime::Duration> blocked_peers() const override;
   runtime::Duration total_blocked() const override;
 
+  std::shared_ptr<const LeaderSign> sign_of(ShardId group) const { return host_of(group).sign_of(group); }
+
   // For the hosts of all reactors.
   const HostOptions& options() const { return options_; }
   const std::shared_ptr<NodeState>& state() const { return state_; }

@@ -34,7 +34,8 @@ PeerLink& ReactorHost::link(NodeId node, std::optional<net::Partition> to) {
 }
 
 // All partitions of one reactor of the peer share the link of the first.
-void ReactorHost::route(std::vector<Message> messages) {
+void ReactorHost::route(Group& from, std::vector<Message> messages) {
+  write_sign(from);
   if (is_muted_) return;
   for (Message& message : messages) {
     const NodeId node = message.to;

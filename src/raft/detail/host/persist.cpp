@@ -15,7 +15,7 @@ void ReactorHost::want_write(Group& group) {
   if (!group.core.must_write()) {
     Persist batch = group.core.take_persist();
     group.core.persisted();
-    return route(std::move(batch.messages));
+    return route(group, std::move(batch.messages));
   }
   group.wants_write = true;
   to_write_.push_back(&group);
@@ -48,7 +48,7 @@ runtime::Task<void> ReactorHost::run_persist() {
     for (ToWrite& one : writes) {
       for (const runtime::SpanLink& span : one.traced) span.add_child("disk write", began);
       one.group->core.persisted();
-      route(std::move(one.batch.messages));
+      route(*one.group, std::move(one.batch.messages));
       mark(*one.group);
     }
     flush_peers();

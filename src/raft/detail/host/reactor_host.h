@@ -38,6 +38,7 @@ class ReactorHost {
   bool holds_lease(ShardId group) const;
   GroupStatus status(ShardId group) const;
   bool leads(ShardId group) const;
+  std::shared_ptr<const LeaderSign> sign_of(ShardId group) const { return groups_.at(group)->sign; }
   runtime::Task<Result<void>> transfer_leadership(ShardId group, NodeId to);
   runtime::Task<Result<void>> change_members(ShardId group, std::vector<NodeId> voters,
                                              std::vector<NodeId> learners, runtime::Duration patience);
@@ -110,13 +111,14 @@ class ReactorHost {
   void tick();
   bool all_silent() const;
   void drain(Group& group);
+  void write_sign(Group& group);
   Group* find(ShardId group) const;
   Error not_leader(const Group& group) const;
 
   // peers.cpp
   void meet(NodeId node);
   PeerLink& link(NodeId node, std::optional<net::Partition> to);
-  void route(std::vector<Message> messages);
+  void route(Group& from, std::vector<Message> messages);
   void flush_peers();
   runtime::Task<Result<net::TypedReply<net::Empty>>> on_messages(RaftMessages batch, NodeId from);
   void deliver(Message message, runtime::Instant now);

@@ -2,6 +2,7 @@
 // serves all groups of the reactor.
 #include <algorithm>
 
+#include "base/mutant.h"
 #include "raft/detail/host/node_host.h"
 
 namespace claudefs::raft {
@@ -63,6 +64,7 @@ void ReactorHost::tick() {
   for (auto& [id, group] : groups_) {
     if (group->stopped) continue;
     group->core.tick(now);
+    write_sign(*group);
     if (group->core.has_output(now)) mark(*group);
   }
   if (now >= next_upkeep_) {
@@ -85,10 +87,25 @@ bool ReactorHost::all_silent() const {
   return std::ranges::all_of(groups_, [](const auto& g) { return g.second->core.is_quiescent(); });
 }
 
+void ReactorHost::write_sign(Group& group) {
+  constexpr runtime::Instant kPast{INT64_MIN};
+  const Core& core = group.core;
+  if (!group.announced || !core.is_leader() || core.term() != group.announced_term)
+    return group.sign->write(kPast, kPast);
+  if (core.is_transferring() && CFS_MUTANT(raft_sign_outlasts_transfer)) return;
+  const runtime::Instant now = env_.now();
+  const runtime::Instant end = core.lease_end(now);
+  group.sign->write(end > now ? end : kPast, core.is_quiescent() ? now + options_.election_timeout : kPast);
+}
+
+std::shared_ptr<const LeaderSign> leader_sign(Host& host, ShardId group) {
+  return dynamic_cast<NodeHost&>(host).sign_of(group);
+}
+
 void ReactorHost::drain(Group& group) {
   if (group.stopped || failed_ || stopping_) return;
   Ready ready = group.core.take(env_.now());
-  route(std::move(ready.messages));
+  route(group, std::move(ready.messages));
   if (ready.leadership) leadership_changed(group, *ready.leadership);
   reads_ready(group, ready.reads);
   for (const Ready::Fetch& what : ready.fetches) scope_.spawn(fetch(&group, what));
