@@ -33,12 +33,16 @@ struct LinksShared {
   std::vector<Published> published;  // by reactor
 };
 
+class LinkImpl;
+net::Siblings siblings_in(runtime::Env& env, runtime::PerReactor<LinkImpl> all);
+
 class LinkImpl final : public Link {
  public:
   LinkImpl(runtime::Env& env, runtime::PerReactor<LinkImpl> all, std::shared_ptr<LinksShared> shared)
       : env_(env), all_(std::move(all)), shared_(std::move(shared)), scope_(env.executor()) {
     const LinkSettings settings = shared_->current();
     rpc_ = settings.clients->create(env);
+    net::share_connections(*rpc_, siblings_in(env, all_));
     router_ = create_follower(env, *rpc_, [this] { return fetch_map(); }, settings.options);
     if (settings.is_stopped) stop();
   }
@@ -87,6 +91,16 @@ class LinkImpl final : public Link {
   runtime::Scope scope_;
 };
 
+runtime::Task<Result<net::Reply>> run_at_link(runtime::Env* env, runtime::PerReactor<LinkImpl> all,
+                                              unsigned reactor, net::Siblings::Work work) {
+  auto there = [work = std::move(work)](LinkImpl& link) { return work(link.rpc()); };
+  co_return co_await all.call<net::Reply>(*env, reactor, std::move(there)).result();
+}
+
+net::Siblings siblings_in(runtime::Env& env, runtime::PerReactor<LinkImpl> all) {
+  return {all.further(), std::bind_front(run_at_link, &env, all)};
+}
+
 class LinksImpl final : public Links {
  public:
   LinksImpl(runtime::Env& main, net::Client& rpc, Router& router, LinkSettings settings)
@@ -96,7 +110,9 @@ class LinksImpl final : public Links {
         all_(runtime::PerReactor<LinkImpl>::create(
             main, main_.get(), [shared = shared_](runtime::Env& env, runtime::PerReactor<LinkImpl> all) {
               return std::make_shared<LinkImpl>(env, std::move(all), shared);
-            })) {}
+            })) {
+    net::share_connections(rpc, siblings_in(main, all_));
+  }
 
   std::shared_ptr<Link> here(runtime::Env& env) override { return all_.here(env); }
 
@@ -122,6 +138,7 @@ class LinksImpl final : public Links {
     return sum;
   }
   void close() override {
+    if (main_ != nullptr) net::share_connections(rpc_, {});
     all_.close();
     main_.reset();
   }

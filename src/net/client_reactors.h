@@ -13,6 +13,16 @@ Client& to_partition(Client& client, Partition partition);
 // How many reactors the node at `address` had at its last hello. 1 before that, and for older releases.
 unsigned reactors_at(Client& client, const std::string& address);
 
+// The further reactors of a process, each with a client of one factory.
+struct Siblings {
+  using Work = std::function<runtime::Task<Result<Reply>>(Client&)>;
+  std::vector<unsigned> reactors;
+  std::function<runtime::Task<Result<Reply>>(unsigned reactor, Work)> run;  // with that reactor's client
+};
+// In a large cluster, `client` then leaves its traffic for a node to the few reactors that connect to it.
+// Call it for the clients of all reactors, with the same list; an empty one undoes it.
+void share_connections(Client& client, Siblings siblings);
+
 // Makes clients for other reactors. They share the first one's certificate and birth, and follow its
 // expect(). A renew() of any reaches all. Any reactor may use it, also after the first client is gone.
 class ClientFactory {

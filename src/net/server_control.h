@@ -25,6 +25,11 @@ struct ListConnections {
   static auto fields(auto&) { return field_list(); }
 };
 
+// The server also listens at `address`, unless it does by a wildcard, and tells its callers, which spread
+// their bulk connections over all its addresses. Errors: those of Network::listen; invalid_argument: too
+// many.
+Result<void> add_address(Server& server, const std::string& address);
+
 // Subject::rights by client number.
 using ClientRights = std::map<u64, std::string>;
 // From the next request on, handlers see these rights in place of those in the clients' certificates.

@@ -8,11 +8,6 @@
 namespace claudefs::net {
 
 namespace detail {
-class FabricSession;
-// Null: use TCP for now.
-std::shared_ptr<FabricSession> fabric_session(Client& client, const std::string& address, u64 bytes);
-runtime::Task<Result<Reply>> call_by_fabric(std::shared_ptr<FabricSession> session, u16 method, Buffer body,
-                                            Buffer payload, u64 reply_bytes, runtime::Duration timeout);
 runtime::Task<Result<Reply>> call_any_reactor(Client& client, std::string address, u16 method, Buffer body,
                                               Buffer payload, runtime::Duration timeout, u64 bytes,
                                               Protection protection);
@@ -34,10 +29,6 @@ runtime::Task<Result<TypedReply<typename M::Reply>>> transfer(Client& client, st
                                                               Protection protection = Protection::tls) {
   if constexpr (requires { message.bulk_bytes(payload); }) {
     const u64 bytes = message.bulk_bytes(payload);
-    if (auto session = detail::fabric_session(client, address, bytes))
-      return detail::decode_reply<typename M::Reply>(
-          detail::call_by_fabric(std::move(session), M::kMethod, wire::encode(message), payload,
-                                 payload.empty() ? bytes : 0, timeout));
     return detail::decode_reply<typename M::Reply>(
         detail::call_any_reactor(client, std::move(address), M::kMethod, wire::encode(message),
                                  std::move(payload), timeout, bytes, protection));

@@ -376,6 +376,10 @@ runtime::Task<Result<void>> Node::start_serving() {
               "the old default of --listen is ignored: others could not reach this node there; remove it",
               {log::kv("listen", options_.listen), log::kv("address", at)});
   co_await reactors_.serve(at);
+  // A failed interface must not keep the node down.
+  for (const std::string& extra : options_.extra_addresses)
+    if (const Result<void> added = net::add_address(*server_, extra); !added)
+      log::warn("server", "an extra address is not used", {log::kv("error", added.error().to_string())});
   co_await restore_client_rights(*kv_, *server_);
   if (!raft_->is_whole()) {
     while (shards().is_checking_index()) co_await env_.executor().sleep(10ms);

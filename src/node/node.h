@@ -32,7 +32,8 @@ class Node;
 struct Options {
   cluster::ClusterSpec spec;
   NodeId self{};
-  std::string listen;  // HOST:PORT; empty: at the node's own address
+  std::string listen;                        // HOST:PORT; empty: at the node's own address
+  std::vector<std::string> extra_addresses;  // HOST:PORT each, for strips
   store::DeviceDirectories directories;
   u64 size_bytes = 0;       // how much each data disk may hold; 0: all that it has
   u64 fast_bytes = 0;       // the same for `fast`

@@ -15,7 +15,8 @@ struct TransportOptions {
   std::string mode = "auto";      // auto, rdma or tcp
   std::string provider = "auto";  // of libfabric; open_transport() replaces auto
   bool encrypt = true;            // transfers are unencrypted only if both ends say false
-  std::string address;            // a server's IP address on the fabric; empty: the one that a peer called
+  std::string address;  // a server's IPs on the fabric, with commas; empty: the one that a peer called
+  std::vector<std::string> addresses() const;
   static auto fields(auto& self) { return field_list(self.mode, self.provider, self.encrypt, self.address); }
 };
 

@@ -46,6 +46,7 @@ struct ServerFlags {
   std::string address;
   std::string rack;
   std::string listen;
+  std::vector<std::string> extra_addresses;
   std::string index_directory;
   std::string store_credentials;
   MetricsOptions metrics;
@@ -300,6 +301,8 @@ Result<void> read_values(const ServerFlags& options, ServerOptions& server) {
   TRY_ASSIGN(server.repair_rate, parse_byte_rate("--repair-rate", options.repair_rate, kRepairRateMin));
   if (!options.listen.empty()) TRY(cluster::check_address(options.listen));
   server.listen = options.listen;
+  for (const std::string& extra : options.extra_addresses) TRY(cluster::check_node_address(extra));
+  server.extra_addresses = options.extra_addresses;
   server.metrics = options.metrics;
   if (!options.index_directory.empty()) server.index_directory = absolute_path(options.index_directory);
   server.store_credentials = options.store_credentials;
@@ -392,6 +395,11 @@ void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options) {
       command, "listen", options->listen,
       "HOST:PORT to listen on where that is not the node's address in the cluster file, as 0.0.0.0:7700 "
       "for all networks; of a cluster of one node the address itself (default: 127.0.0.1:7700)");
+  add_option(
+      command, "extra-address", options->extra_addresses,
+      "HOST:PORT on a further network interface, which takes a share of the file data; give it again for "
+      "each")
+      ->allow_extra_args(false);
   add_option(command, "metrics", options->metrics.address,
              "HOST:PORT of the Prometheus page, or off (default: port + 1000)");
   add_metrics_access(command, options->metrics);
@@ -428,8 +436,9 @@ void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options) {
              "bytes per second for repair and other background work while clients are active (default: this "
              "node's capacity per day, at least 48MiB)");
   add_network_options(command, options->network);
-  add_option(command, "rdma-address", options->network.transport["rdma-address"],
-             "IP address of the RDMA interface, if it differs from the node's address");
+  add_option(
+      command, "rdma-address", options->network.transport["rdma-address"],
+      "IP addresses of the RDMA interfaces, separated by commas, if they differ from the node's addresses");
   add_option(command, "scrub-days", options->scrub_days,
              "read and check all that this node holds every so many days")
       ->check(CLI::Range(1, 365))

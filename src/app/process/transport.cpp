@@ -34,11 +34,13 @@ Result<runtime::TransportOptions> parse_transport(const NetworkFlags& flags) {
       out.encrypt = value == "on";
     } else {
       CFS_CHECK(name == "rdma-address");
-      in6_addr parsed{};
-      if (::inet_pton(value.contains(':') ? AF_INET6 : AF_INET, value.c_str(), &parsed) != 1 ||
-          IN6_IS_ADDR_UNSPECIFIED(&parsed))
-        return wrong("the IP address of the RDMA interface, without a port");
       out.address = value;
+      for (const std::string& host : out.addresses()) {
+        in6_addr parsed{};
+        if (::inet_pton(host.contains(':') ? AF_INET6 : AF_INET, host.c_str(), &parsed) != 1 ||
+            IN6_IS_ADDR_UNSPECIFIED(&parsed))
+          return wrong("the IP address of the RDMA interface, without a port; several with commas between");
+      }
     }
   }
   return out;

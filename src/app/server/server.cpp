@@ -80,6 +80,7 @@ node::Options node_options(const ServerOptions& options, bool io_uring) {
   out.spec = options.spec;
   out.self = options.node;
   out.listen = options.listen;
+  out.extra_addresses = options.extra_addresses;
   out.directories = options.directories;
   out.size_bytes = options.size_bytes;
   out.fast_bytes = options.fast_bytes;

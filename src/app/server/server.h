@@ -24,12 +24,13 @@ struct ServerOptions {
   std::string index_directory;    // "": beside the metadata
   std::string store_credentials;  // a file with an AWS profile; "": use the cluster's
   std::string listen;             // "": the node's address in the cluster file
-  MetricsOptions metrics;         // address "": the node's own port plus 1000
-  u64 size_bytes = 0;             // limit for the data directory; 0: the size of its disk
-  u64 fast_bytes = 0;             // limit for the fast directory, likewise
-  u64 cache_bytes = 0;            // for metadata; 0: by the hardware
-  u64 repair_rate = 0;            // bytes a second beside clients; 0: by the node's capacity
-  unsigned scrub_days = 14;       // interval between the starts of two scrubs of all data
+  std::vector<std::string> extra_addresses;
+  MetricsOptions metrics;    // address "": the node's own port plus 1000
+  u64 size_bytes = 0;        // limit for the data directory; 0: the size of its disk
+  u64 fast_bytes = 0;        // limit for the fast directory, likewise
+  u64 cache_bytes = 0;       // for metadata; 0: by the hardware
+  u64 repair_rate = 0;       // bytes a second beside clients; 0: by the node's capacity
+  unsigned scrub_days = 14;  // interval between the starts of two scrubs of all data
   // How long stored chunks must be unchanged before the second tier of data reduction processes them.
   unsigned reduce_minutes = 60;
   std::string log_level = "info";

@@ -6,6 +6,7 @@
 #include "net/detail/own_channel.h"
 #include "net/detail/peer.h"
 #include "net/transfer.h"
+#include "runtime/deadline.h"
 #include "runtime/owner.h"
 #include "runtime/trace.h"
 
@@ -18,6 +19,30 @@ using runtime::Task;
 // In a large cluster one bulk connection to each node is enough.
 constexpr std::size_t kBulkPerClient = 32;
 constexpr std::size_t kMaxBulkPerPeer = 8;
+
+struct Transfer {
+  u16 method = 0;
+  Buffer body, payload;
+  runtime::Duration timeout{};
+  u64 bytes = 0;  // of the request's payload, or else of the reply's; 0: never by RDMA
+  bool is_large = false;
+  Protection protection = Protection::tls;
+};
+
+Task<Result<Reply>> transfer_over(std::shared_ptr<detail::Connection> connection, Transfer what,
+                                  runtime::Instant deadline) {
+  if (what.protection == Protection::tls || runtime::is_traced())
+    return detail::Connection::call_until(std::move(connection), what.method, std::move(what.body),
+                                          std::move(what.payload), deadline);
+  return detail::Connection::exchange(std::move(connection), what.method, std::move(what.body),
+                                      std::move(what.payload), deadline, what.protection);
+}
+
+Task<Result<Reply>> connect_and_transfer(std::shared_ptr<detail::Peer> peer, std::size_t max, Transfer what,
+                                         runtime::Instant deadline) {
+  std::shared_ptr<detail::Connection> connection = co_await peer->connected_for_transfer(max, deadline);
+  co_return co_await transfer_over(std::move(connection), std::move(what), deadline).result();
+}
 
 class ClientImpl;
 
@@ -49,6 +74,7 @@ class ClientFamily final : public ClientFactory, public std::enable_shared_from_
   const Identity self_;
   const Limits limits_;
   const std::shared_ptr<std::atomic<Birth>> birth_ = std::make_shared<std::atomic<Birth>>(Birth::none);
+  const std::shared_ptr<detail::NodeBook> book_ = std::make_shared<detail::NodeBook>();
   runtime::ThreadLock lock_;  // for the rest
   Result<std::shared_ptr<const detail::TlsSettings>> tls_;
   std::map<std::string, NodeId> expected_;
@@ -103,14 +129,27 @@ class ClientImpl final : public Client {
   }
   Task<Result<Reply>> call_to(Destination to, const std::string& address, u16 method, Buffer body,
                               Buffer payload, runtime::Duration timeout) {
+    const detail::ConnectionPlan& plan = context_->current_plan();
+    const unsigned carrier =
+        plan.uses_carriers() ? plan.carrier_of_calls(peer_of(address)->expected()) : own_index_;
+    if (carrier == own_index_)
+      return call_here(to, address, method, std::move(body), std::move(payload), timeout);
+    return relay(carrier, timeout, [=](ClientImpl& other) {
+      return other.call_here(to, address, method, body, payload, timeout);
+    });
+  }
+  Task<Result<Reply>> call_here(Destination to, const std::string& address, u16 method, Buffer body,
+                                Buffer payload, runtime::Duration timeout) {
     const runtime::Instant deadline = detail::deadline_after(context_->env.executor(), timeout);
     const std::shared_ptr<detail::Peer>& peer = peer_of(address);
     if (is_self(*peer))
       return detail::OwnChannel::call_until(own_, own_reactor_for(to), method, std::move(body),
                                             std::move(payload), deadline);
+    if (has_one_for_calls()) to = home(*peer);  // the node forwards it
     std::shared_ptr<detail::Connection> connection = peer->open_to(to);
     if (!connection)
       return detail::Peer::call_until(peer, to, method, std::move(body), std::move(payload), deadline);
+    if (to) peer->note_direct_call();
     if (fabric_ && !to) fabric_->report_unused_paths(connection);
     return detail::Connection::call_until(std::move(connection), method, std::move(body), std::move(payload),
                                           deadline);
@@ -132,33 +171,23 @@ class ClientImpl final : public Client {
 
   Task<Result<Reply>> call_bulk(std::string address, u16 method, Buffer body, Buffer payload,
                                 runtime::Duration timeout) override {
-    return transfer(address, method, std::move(body), std::move(payload), timeout, true, Protection::tls);
+    return transfer(address,
+                    {method, std::move(body), std::move(payload), timeout, 0, true, Protection::tls});
   }
   // Any reactor of the peer may serve it.
-  Task<Result<Reply>> transfer(const std::string& address, u16 method, Buffer body, Buffer payload,
-                               runtime::Duration timeout, bool is_large, Protection protection) {
-    detail::Peer& peer = *peer_of(address);
-    if (is_self(peer)) return own_->call(method, std::move(body), std::move(payload), timeout);
-    std::shared_ptr<detail::Connection> connection =
-        is_large ? peer.for_large_transfer(bulk_connections(peer)) : for_small_transfer(peer);
-    if (!connection)
-      return call_to(is_first_ ? Destination() : home(), address, method, std::move(body), std::move(payload),
-                     timeout);
-    if (protection == Protection::tls || runtime::is_traced())
-      return connection->call(method, std::move(body), std::move(payload), timeout);
-    return detail::Connection::exchange(std::move(connection), method, std::move(body), std::move(payload),
-                                        detail::deadline_after(context_->env.executor(), timeout),
-                                        protection);
+  Task<Result<Reply>> transfer(const std::string& address, Transfer what) {
+    detail::ConnectionPlan& plan = context_->current_plan();
+    if (!plan.uses_carriers()) return transfer_here(address, std::move(what));
+    const NodeId node = peer_of(address)->expected();
+    what.is_large |= fabric_ && fabric_->suits(what.bytes);  // a link belongs to a bulk connection
+    const unsigned carrier = what.is_large ? plan.carrier_of_transfer(node) : plan.carrier_of_calls(node);
+    if (carrier == own_index_) return transfer_here(address, std::move(what));
+    return relay(carrier, what.timeout,
+                 [=](ClientImpl& other) { return other.transfer_here(address, what); });
   }
-
-  std::shared_ptr<detail::FabricSession> fabric_session(const std::string& address, u64 bytes) {
-    if (!fabric_) return nullptr;
-    detail::Peer& peer = *peer_of(address);
-    if (is_self(peer)) return nullptr;
-    if (const auto main = peer.open_to({})) fabric_->report_unused_paths(main);
-    const std::shared_ptr<detail::Connection> connection =
-        fabric_->suits(bytes) ? peer.for_fabric() : nullptr;
-    return connection ? fabric_->session(connection) : nullptr;
+  void set_siblings(Siblings siblings) {
+    siblings_ = std::move(siblings);
+    context_->plan.set_siblings(siblings_.reactors, own_index_);
   }
 
   Result<void> renew(const Credentials& enrolled) override {
@@ -177,8 +206,12 @@ class ClientImpl final : public Client {
   }
 
   void expect(const std::string& address, NodeId node) override {
-    peer_of(address)->expect(node);
+    expect_here(address, node);
     if (is_first_) family_->expect(this, address, node);
+  }
+  void expect_here(const std::string& address, NodeId node) {
+    peer_of(address)->expect(node);
+    if (context_->self.node == NodeId{}) context_->plan.add_node(node);
   }
   void call_self_by(Server& server) override { own_ = server.own_channel(); }
   unsigned reactors_at(const std::string& address) {
@@ -208,20 +241,64 @@ class ClientImpl final : public Client {
   bool is_self(const detail::Peer& peer) const {
     return own_ != nullptr && peer.expected() != NodeId{} && peer.expected() == context_->self.node;
   }
-  // Where this reactor's first connection for transfers leads, so that they spare the peer's main reactor.
-  Partition home() {
-    if (!home_) home_ = family_->home_of(context_->env);
-    return *home_;
+  Task<Result<Reply>> relay(unsigned carrier, runtime::Duration timeout,
+                            std::function<Task<Result<Reply>>(ClientImpl&)> work) {
+    // The carrier's own error says more, unless it is blocked.
+    constexpr runtime::Duration kRelaySlack = std::chrono::milliseconds(100);
+    runtime::Executor& executor = context_->env.executor();
+    runtime::Instant deadline = detail::deadline_after(executor, timeout);
+    if (deadline != runtime::Instant::never()) deadline = deadline + kRelaySlack;
+    auto there = [work = std::move(work)](Client& other) { return work(dynamic_cast<ClientImpl&>(other)); };
+    return runtime::with_deadline(executor, deadline, siblings_.run(carrier, std::move(there)));
   }
+
+  Task<Result<Reply>> transfer_here(const std::string& address, Transfer what) {
+    const std::shared_ptr<detail::Peer>& peer = peer_of(address);
+    if (is_self(*peer))
+      return own_->call(what.method, std::move(what.body), std::move(what.payload), what.timeout);
+    if (std::shared_ptr<detail::FabricSession> session = fabric_session(*peer, what.bytes)) {
+      const u64 reply_bytes = what.payload.empty() ? what.bytes : 0;
+      return detail::call_by_fabric(std::move(session), what.method, std::move(what.body),
+                                    std::move(what.payload), reply_bytes, what.timeout);
+    }
+    const runtime::Instant deadline = detail::deadline_after(context_->env.executor(), what.timeout);
+    const std::size_t max = what.is_large ? bulk_connections(*peer) : 0;
+    if (auto connection = what.is_large ? peer->for_large_transfer(max) : for_small_transfer(*peer))
+      return transfer_over(std::move(connection), std::move(what), deadline);
+    if (what.is_large && context_->plan.uses_carriers())
+      return connect_and_transfer(peer, max, std::move(what), deadline);
+    return call_here(is_first_ ? Destination() : home(*peer), address, what.method, std::move(what.body),
+                     std::move(what.payload), what.timeout);
+  }
+
+  // Null: use TCP for now.
+  std::shared_ptr<detail::FabricSession> fabric_session(detail::Peer& peer, u64 bytes) {
+    if (!fabric_) return nullptr;
+    if (const auto main = peer.open_to({})) fabric_->report_unused_paths(main);
+    const std::shared_ptr<detail::Connection> connection =
+        fabric_->suits(bytes) ? peer.for_fabric() : nullptr;
+    return connection ? fabric_->session(connection) : nullptr;
+  }
+
+  // Where this reactor's first connection for transfers leads, so that they spare the peer's main reactor.
+  // After a loss it is another, because that reactor may be blocked.
+  Partition home(const detail::Peer& peer) {
+    if (!home_) home_ = family_->home_of(context_->env);
+    return {static_cast<u8>(1 + (home_->value - 1U + peer.losses()) % (kPartitions - 1))};
+  }
+  bool has_one_for_calls() const { return own_index_ != 0 && context_->plan.uses_carriers(); }
   std::shared_ptr<detail::Connection> for_small_transfer(detail::Peer& peer) {
-    return spreads_partitions(peer.reactors()) ? peer.for_small_transfer(home()) : peer.open_to({});
+    return spreads_partitions(peer.reactors()) ? peer.for_small_transfer(home(peer)) : peer.open_to({});
   }
   unsigned own_reactor_for(Destination to) const { return to ? reactor_of(*to, own_->reactors()) : 0; }
   // Together, the clients of this process's reactors can keep all reactors of the peer busy.
   std::size_t bulk_connections(const detail::Peer& peer) const {
+    const detail::ConnectionPlan& plan = context_->plan;
+    if (plan.uses_carriers()) return std::max(plan.max_for_transfers(peer.expected()), 1U);
     if (own_reactors_ == 1 && peer.reactors() == 1) return 0;
+    const std::size_t max = plan.is_limited() ? plan.max_for_transfers(peer.expected()) : kMaxBulkPerPeer;
     const std::size_t share = (peer.reactors() - 1 + own_reactors_ - 1) / own_reactors_;
-    return std::clamp<std::size_t>(std::min(share, kBulkPerClient / peers_.size()), 1, kMaxBulkPerPeer);
+    return std::clamp<std::size_t>(std::min(share, kBulkPerClient / peers_.size()), 1, max);
   }
 
   std::shared_ptr<detail::Context> context_;
@@ -230,6 +307,8 @@ class ClientImpl final : public Client {
   const bool is_first_;
   const runtime::Owner owner_;
   const unsigned own_reactors_;
+  const unsigned own_index_ = runtime::reactors_of(context_->env).own_index();
+  Siblings siblings_;
   std::optional<Partition> home_;
   std::vector<PartitionView> views_;
   std::shared_ptr<detail::OwnChannel> own_;
@@ -255,9 +334,10 @@ std::unique_ptr<Client> ClientFamily::create(runtime::Env& env, const MethodTabl
   auto context =
       std::make_shared<detail::Context>(env, self ? std::move(*self) : self_, methods, limits_, tls_);
   context->first_birth = birth_;
+  context->book = book_;
   auto client =
       std::make_unique<ClientImpl>(std::move(context), shared_from_this(), !std::exchange(has_first_, true));
-  for (const auto& [address, node] : expected_) client->peer_of(address)->expect(node);
+  for (const auto& [address, node] : expected_) client->expect_here(address, node);
   members_.push_back({&env.executor(), client->membership()});
   return client;
 }
@@ -294,19 +374,13 @@ void ClientFamily::tell_others(const ClientImpl* from, const std::function<void(
 
 }  // namespace
 
-std::shared_ptr<detail::FabricSession> detail::fabric_session(Client& client, const std::string& address,
-                                                              u64 bytes) {
-  auto* const real = dynamic_cast<ClientImpl*>(&client);
-  return real == nullptr ? nullptr : real->fabric_session(address, bytes);
-}
-
 Task<Result<Reply>> detail::call_any_reactor(Client& client, std::string address, u16 method, Buffer body,
                                              Buffer payload, runtime::Duration timeout, u64 bytes,
                                              Protection protection) {
   const bool is_large = bytes >= kBulkBytes;
   if (auto* const real = dynamic_cast<ClientImpl*>(&client))
-    return real->transfer(address, method, std::move(body), std::move(payload), timeout, is_large,
-                          is_large ? protection : Protection::tls);
+    return real->transfer(address, {method, std::move(body), std::move(payload), timeout, bytes, is_large,
+                                    is_large ? protection : Protection::tls});
   const auto how = is_large ? &Client::call_bulk : &Client::call;
   return (client.*how)(std::move(address), method, std::move(body), std::move(payload), timeout);
 }
@@ -319,6 +393,10 @@ std::shared_ptr<detail::Peer> detail::find_peer(Client& client, const std::strin
 Client& to_partition(Client& client, Partition partition) {
   auto* const real = dynamic_cast<ClientImpl*>(&client);
   return real == nullptr ? client : real->view(partition);
+}
+
+void share_connections(Client& client, Siblings siblings) {
+  if (auto* const real = dynamic_cast<ClientImpl*>(&client)) real->set_siblings(std::move(siblings));
 }
 
 unsigned reactors_at(Client& client, const std::string& address) {

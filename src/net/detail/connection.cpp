@@ -21,6 +21,8 @@ namespace {
 constexpr Duration kWatchTick = 1s;
 constexpr u64 kOneWay = 0;               // call number of a message that needs no answer, not even an error
 constexpr unsigned kSilentTicksMax = 4;  // ticks in which we wait for an answer and the peer sends nothing
+constexpr std::size_t kLeanBytesPerSecond = 16u << 10;  // more than keep-alives take
+constexpr Duration kLeanAfter = 10s;
 
 // Milliseconds for the wire. At least one, because 0 would mean that there is no deadline.
 u32 deadline_ms(Instant deadline, Instant now) {
@@ -49,6 +51,12 @@ Context::Context(runtime::Env& e, Identity s, const MethodTable* m, Limits l,
                  Result<std::shared_ptr<const TlsSettings>> t)
     : env(e), self(std::move(s)), methods(m), limits(l), tls(std::move(t)) {}
 
+// A node's own connections are few, and those of Raft must reach the right reactor.
+ConnectionPlan& Context::current_plan() {
+  plan.set_crowded(self.node == NodeId{} && book->is_crowded(env.now()));
+  return plan;
+}
+
 Connection::Connection(std::shared_ptr<Context> context, std::unique_ptr<runtime::Stream> stream, Side side,
                        runtime::Scope& handlers)
     : context_(std::move(context)),
@@ -61,7 +69,10 @@ Connection::Connection(std::shared_ptr<Context> context, std::unique_ptr<runtime
       wake_writer_(executor_),
       room_(executor_),
       closed_(executor_),
-      io_(executor_) {}
+      io_(executor_) {
+  reader_.set_lean(is_lean_);
+  queue_.set_lean(is_lean_);
+}
 
 Connection::~Connection() {
   if (watch_.armed_) executor_.disarm(watch_);
@@ -74,15 +85,33 @@ Task<void> Connection::ended() {
   co_await io_.join();
 }
 
-Task<bool> Connection::close_when_idle(Duration period) {
+Task<bool> Connection::wait_until_idle(Duration period) {
   while (is_open()) {
     used_ = false;
-    if (co_await closed_.wait_until(executor_.now() + period) || !is_open() || used_ || !is_quiet()) continue;
-    CFS_PROBE(net_idle_connection_closes, "an idle connection is closed");
-    close({Errc::connection_lost, stream_->peer() + ": closed because it was idle"});
-    co_return true;
+    if (!co_await closed_.wait_until(executor_.now() + period) && is_open() && !used_ && is_quiet())
+      co_return true;
   }
   co_return false;
+}
+
+void Connection::note_traffic(std::size_t bytes) {
+  const Instant now = executor_.now();
+  if (now >= counted_until_) {
+    counted_until_ = now + 1s;
+    counted_bytes_ = 0;
+  }
+  counted_bytes_ += bytes;
+  if (counted_bytes_ > kLeanBytesPerSecond) busy_until_ = now + kLeanAfter;
+  if (is_lean_ == (now >= busy_until_)) return;
+  is_lean_ = !is_lean_;
+  reader_.set_lean(is_lean_);
+  queue_.set_lean(is_lean_);
+  if (auto* const tls = dynamic_cast<TlsStream*>(stream_.get())) tls->set_lean(is_lean_);
+}
+
+std::size_t Connection::buffer_bytes() const {
+  const auto* const tls = dynamic_cast<const TlsStream*>(stream_.get());
+  return reader_.buffer_bytes() + queue_.buffer_bytes() + (tls != nullptr ? tls->buffer_bytes() : 0);
 }
 
 void Connection::close(Error why) {
@@ -135,6 +164,7 @@ Task<void> Connection::read_loop() {
         if (terms_.bulk) context_->stats.bulk_bytes += *got;
         heard_ = used_ = true;
         reader_.filled(*got);
+        note_traffic(*got);
       }
     }
   }
@@ -236,6 +266,7 @@ Task<void> Connection::serve(std::shared_ptr<Connection> self, const MethodTable
 void Connection::send(FrameType type, u64 call, u16 method, u32 deadline, const Buffer& body,
                       const Buffer& payload, Protection protection) {
   if (terms_.bypass == nullptr) protection = Protection::tls;
+  note_traffic(kFrameHeaderBytes + body.size() + payload.size());
   queue_.push(
       {.type = type, .call = call, .method = method, .deadline_ms = deadline, .protection = protection}, body,
       payload);
@@ -357,7 +388,7 @@ void Connection::watch() {
   silent_ticks_ = alive ? 0 : silent_ticks_ + 1;
   if (silent_ticks_ >= kSilentTicksMax)
     return close({Errc::connection_lost, stream_->peer() + ": silent, though it has calls to answer"});
-  if (silent_ticks_ != 0) send(FrameType::ping, 0, 0, 0, {}, {});
+  if (silent_ticks_ != 0) ping();
   arm_watch(kWatchTick);
 }
 

@@ -8,8 +8,10 @@
 #include <atomic>
 
 #include "net/detail/call_table.h"
+#include "net/detail/connection_plan.h"
 #include "net/detail/frame_reader.h"
 #include "net/detail/handshake.h"
+#include "net/detail/node_book.h"
 #include "net/detail/reactor_dispatcher.h"
 #include "net/detail/send_queue.h"
 #include "net/link.h"
@@ -32,6 +34,7 @@ struct Context {
     return self.tls != Identity::Tls::required && !self.secret.empty() && !(self.tls_only && self.tls_only());
   }
   Birth birth() const { return self.birth ? self.birth() : first_birth->load(); }
+  ConnectionPlan& current_plan();
 
   runtime::Env& env;
   Identity self;
@@ -45,6 +48,9 @@ struct Context {
   LinkAcceptor accept_link;
   MethodTable transport_methods;                  // that a server answers besides `methods`
   std::shared_ptr<ReactorDispatcher> dispatcher;  // of a server
+  std::vector<std::string> extra_addresses;       // likewise
+  std::shared_ptr<NodeBook> book;                 // of a client; one for all of a factory
+  ConnectionPlan plan;
 };
 
 // What a hello has settled.
@@ -64,6 +70,7 @@ struct Terms {
   bool peer_knows_bulk = false;
   unsigned peer_reactors = 1;
   bool peer_is_crowded = false;
+  std::vector<std::string> peer_addresses;
   bool bulk = false;
   std::optional<Partition> partition;
   std::string local_address;  // on the server's side
@@ -117,9 +124,11 @@ class Connection final : public ProxiedChannel, public std::enable_shared_from_t
   const Terms& terms() const { return terms_; }
   std::size_t calls_in_flight() const { return calls_.size(); }
   bool is_quiet() const { return calls_.size() == 0 && serving_ == 0 && queue_.waiting_bytes() == 0; }
-  // Returns true when it has closed the connection, after one or two `period`s without a frame; false when
-  // anything else has.
-  runtime::Task<bool> close_when_idle(runtime::Duration period);
+  // Returns true after one or two `period`s without a frame; false when the connection is closed.
+  runtime::Task<bool> wait_until_idle(runtime::Duration period);
+  // Both ends have a read under way, whose large buffer they can free only when it returns.
+  void ping() { send(FrameType::ping, 0, 0, 0, {}, {}); }
+  std::size_t buffer_bytes() const;  // that it keeps between frames, without OpenSSL's
   // Fails if the hello holds no longer: the cluster requires TLS now, or has a format that the other node
   // does not read, or this process has a birth now that the other one may not have.
   Result<void> check_welcome() const;
@@ -178,6 +187,7 @@ class Connection final : public ProxiedChannel, public std::enable_shared_from_t
             Protection protection = Protection::tls);
   void send_error(u64 call, u16 method, const Error& error);
   bool crowded() const { return queue_.waiting_bytes() >= context_->limits.queued_bytes; }
+  void note_traffic(std::size_t bytes);
   void arm_watch(runtime::Duration in);
   void watch();
 
@@ -193,9 +203,12 @@ class Connection final : public ProxiedChannel, public std::enable_shared_from_t
   SendQueue queue_;
   CallTable calls_;
   std::size_t serving_ = 0;
-  bool used_ = false;   // since close_when_idle() last looked
+  bool used_ = false;   // since wait_until_idle() last looked
   bool heard_ = false;  // since the watch last fired
   unsigned silent_ticks_ = 0;
+  bool is_lean_ = true;  // it has little traffic, and so small buffers
+  runtime::Instant counted_until_{INT64_MIN}, busy_until_{INT64_MIN};
+  std::size_t counted_bytes_ = 0;
   Watch watch_;
   runtime::Condition wake_writer_;
   runtime::Condition room_;  // the queue has room again, or the connection is closed

@@ -154,6 +154,7 @@ Hello Connection::make_hello() {
   } else if (context_->dispatcher) {
     const ServerGroup& group = *context_->dispatcher->group();
     out.reactors = static_cast<u16>(group.count());
+    out.addresses = context_->extra_addresses;
     out.crowded = group.connection_count() >= group.crowded_from;
   }
   context_->env.random().fill_secret(out.challenge);
@@ -206,6 +207,7 @@ Task<Result<void>> Connection::begin_tls(Buffer received) {
   const std::shared_ptr<const TlsSettings> settings = co_await Result(context_->tls);
   auto tls = std::make_unique<TlsStream>(std::move(stream_), settings, side_, std::move(received));
   TlsStream& begun = *tls;
+  begun.set_lean(is_lean_);
   stream_ = std::move(tls);
   terms_.uses_tls = true;
   // A handshake takes milliseconds, and the main reactor makes all those of a node.
@@ -250,6 +252,7 @@ Task<Result<void>> Connection::check_peer(Hello theirs) {
   if (side_ == Side::client) {
     terms_.peer_reactors = std::clamp<unsigned>(theirs.reactors, 1, kMaxPeerReactors);
     terms_.peer_is_crowded = theirs.crowded;
+    terms_.peer_addresses = theirs.addresses;
   } else if (theirs.partition) {
     terms_.partition = Partition{static_cast<u8>(*theirs.partition % kPartitions)};
   }

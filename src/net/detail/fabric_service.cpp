@@ -35,13 +35,20 @@ FabricService::FabricService(Context& context, const std::string& address)
   table.on<ReportUnusedPaths>(std::bind_front(&FabricService::report, this), Subject::Kind::client);
   // With a wildcard, only a connection tells which device to use.
   const bool wildcard = address.starts_with("0.0.0.0:") || address.starts_with("[::]:");
-  if (fabric_ && !address.empty() && (!wildcard || !transport_.options.address.empty()))
-    (void)listener_for(address);
+  if (fabric_ && !address.empty() && (!wildcard || !hosts_.empty())) (void)next_listener(address);
 }
 
-Result<runtime::FabricListener*> FabricService::listener_for(std::string address) {
-  if (const std::string& host = transport_.options.address; !host.empty())
-    address = host.contains(':') ? "[" + host + "]:0" : host + ":0";
+// The configured interfaces take turns, and one that is down is skipped.
+Result<runtime::FabricListener*> FabricService::next_listener(const std::string& called) {
+  if (hosts_.empty()) return listener_for(called);
+  for (std::size_t tried = 1;; ++tried) {
+    const std::string& host = hosts_[turn_++ % hosts_.size()];
+    auto listener = listener_for(host.contains(':') ? "[" + host + "]:0" : host + ":0");
+    if (listener || tried == hosts_.size()) return listener;
+  }
+}
+
+Result<runtime::FabricListener*> FabricService::listener_for(const std::string& address) {
   if (const auto at = listeners_.find(address); at != listeners_.end()) return at->second.get();
   auto listener = fabric_->listen(address);
   const std::lock_guard lock(transport_.lock);
@@ -92,7 +99,7 @@ FabricService::Answer<OpenFabric> FabricService::open(OpenFabric message, Reques
     co_return fail(Errc::unsupported, "its --rdma-provider is " + transport_.options.provider);
   const auto connection = std::dynamic_pointer_cast<Connection>(request.channel.lock());
   if (!connection) co_return fail(Errc::unsupported, "RDMA needs a connection");
-  runtime::FabricListener* const listener = co_await listener_for(connection->terms().local_address);
+  runtime::FabricListener* const listener = co_await next_listener(connection->terms().local_address);
   close_link(*connection);
   u64 token = 0;
   env_.random().fill_secret(std::as_writable_bytes(std::span(&token, 1)));

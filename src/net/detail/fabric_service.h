@@ -36,7 +36,8 @@ class FabricService {
   runtime::Task<Result<TransferSeal>> push(Caller* caller, Buffer bytes, runtime::RemoteBuffer sink,
                                            runtime::Instant deadline);
   runtime::Instant transfer_deadline(runtime::Instant of_call);
-  Result<runtime::FabricListener*> listener_for(std::string address);
+  Result<runtime::FabricListener*> next_listener(const std::string& called);
+  Result<runtime::FabricListener*> listener_for(const std::string& address);
   std::shared_ptr<Caller> caller_of(const Request& request) const;
   std::string fail_link(Caller& caller, const Error& error);  // returns the cause
 
@@ -44,6 +45,8 @@ class FabricService {
   runtime::Transport& transport_ = runtime::transport_of(env_);
   runtime::Fabric* const fabric_ = runtime::fabric_of(env_);
   ReactorDispatcher& dispatcher_;
+  const std::vector<std::string> hosts_ = transport_.options.addresses();
+  std::size_t turn_ = dispatcher_.index();
   std::map<std::string, std::unique_ptr<runtime::FabricListener>> listeners_;  // by local address
   std::map<const Channel*, std::shared_ptr<Caller>> callers_;                  // only looked up
 };

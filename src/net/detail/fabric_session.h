@@ -41,4 +41,7 @@ class FabricSession {
   runtime::Scope reads_{env_.executor()};
 };
 
+runtime::Task<Result<Reply>> call_by_fabric(std::shared_ptr<FabricSession> session, u16 method, Buffer body,
+                                            Buffer payload, u64 reply_bytes, runtime::Duration timeout);
+
 }  // namespace claudefs::net::detail

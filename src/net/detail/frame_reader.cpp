@@ -12,10 +12,11 @@ MutableByteSpan FrameReader::space() {
   const std::size_t wanted = header_ ? header_->content_bytes() : kFrameHeaderBytes;
   // If little room is left, there would be many small reads. So move the rest to a fresh block. The old block
   // stays, because frames that were returned before refer to it.
-  constexpr std::size_t kLeastRoom = 4096;
+  const std::size_t least_room = is_lean_ ? 256 : 4096;
+  const std::size_t size = is_lean_ ? std::max(kLeanBlockBytes, wanted + least_room) : kBlockBytes;
   const std::size_t room = block_.size() - end_;
-  if (room < kLeastRoom || block_.size() - begin_ < wanted) {
-    Buffer fresh = Buffer::allocate(kBlockBytes);
+  if (room < least_room || block_.size() - begin_ < wanted || (block_.size() > size && !header_)) {
+    Buffer fresh = Buffer::allocate(size);
     if (unread() != 0) std::memcpy(fresh.data(), block_.data() + begin_, unread());
     end_ = unread();
     begin_ = 0;

@@ -17,6 +17,8 @@ class FrameReader {
  public:
   explicit FrameReader(std::size_t content_max) : content_max_(content_max) {}
   void set_limit(std::size_t content_max) { content_max_ = content_max; }
+  void set_lean(bool is_lean) { is_lean_ = is_lean; }  // from the next space() on, it keeps a small block
+  std::size_t buffer_bytes() const { return block_.size(); }
   void skip_content_crc() { checks_content_ = false; }
   void accept_bypass(const codec::SecretKey& key) { mac_.emplace(key); }
   // True if the bytes for space() come from beneath TLS.
@@ -32,6 +34,7 @@ class FrameReader {
 
  private:
   static constexpr std::size_t kBlockBytes = 64u << 10;
+  static constexpr std::size_t kLeanBlockBytes = 2u << 10;
   static constexpr std::size_t kDirectBytes = kMaxInlinePayload;  // larger content gets buffers of its own
 
   std::size_t unread() const { return end_ - begin_; }
@@ -44,6 +47,7 @@ class FrameReader {
 
   std::size_t content_max_;
   bool checks_content_ = true;
+  bool is_lean_ = false;
   Buffer block_;
   std::size_t begin_ = 0;  // start of the bytes in the block that no frame has yet
   std::size_t end_ = 0;

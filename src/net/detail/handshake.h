@@ -30,10 +30,11 @@ struct Hello {
   u16 reactors = 1;               // from the server: how many it has
   bool crowded = false;           // from the server: it has many connections, so open as few as possible
   std::optional<u8> partition{};  // from the client: the connection is for the reactor that runs this one
+  std::vector<std::string> addresses{};  // from the server: where else it takes bulk connections
   static auto fields(auto& self) {
     return field_list(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof,
                       self.reads, self.tls, self.birth, self.release, self.traces, self.bulk, self.bypass,
-                      self.client_level, self.reactors, self.crowded, self.partition);
+                      self.client_level, self.reactors, self.crowded, self.partition, self.addresses);
   }
 };
 struct ClientProof {

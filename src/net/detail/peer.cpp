@@ -22,9 +22,11 @@ constexpr Duration kPatience = 1s;
 // Long enough for one lost packet. To wait longer would delay calls to a host that has come back meanwhile.
 constexpr Duration kDialLimit = 2s;
 constexpr Duration kIdleLimit = 60s;
-constexpr Duration kCrowdedFor = 60s;
+// A transfer may be waiting, and the main address will do.
+constexpr Duration kExtraDialLimit = 300ms;
 // A handshake costs about as much CPU time as forwarding so many requests.
 constexpr unsigned kDetoursPerHandshake = 256;
+constexpr unsigned kDetoursPerSwap = 4 * kDetoursPerHandshake;
 
 bool is_usable(const std::shared_ptr<Connection>& connection) {
   return connection && connection->is_open() && connection->check_welcome();
@@ -54,14 +56,11 @@ Peer::Peer(std::shared_ptr<Context> context, std::string address, runtime::Scope
       handlers_(&handlers),
       dialled_(executor_) {}
 
-unsigned Peer::reactor_for(Destination to) const {
-  const unsigned own = to ? reactor_of(*to, reactors()) : 0;
-  return own == 0 || is_usable(by_reactor_[own]) || !is_crowded() ? own : 0;
-}
+unsigned Peer::reactor_for(Destination to) const { return to ? reactor_of(*to, reactors()) : 0; }
 
 std::shared_ptr<Connection> Peer::open_to(Destination to) const {
-  if (const auto& own = by_reactor_[to ? reactor_of(*to, reactors()) : 0]; is_usable(own)) return own;
-  return is_crowded() && is_usable(by_reactor_[0]) ? by_reactor_[0] : nullptr;
+  const std::shared_ptr<Connection>& own = by_reactor_[reactor_for(to)];
+  return is_usable(own) ? own : nullptr;
 }
 
 Peer::Connections Peer::all() const {
@@ -84,11 +83,35 @@ std::shared_ptr<Connection> Peer::any_for_calls() const {
   return open == by_reactor_.rend() ? nullptr : *open;
 }
 
+std::size_t Peer::open_for_partitions() const {
+  return static_cast<std::size_t>(std::count_if(by_reactor_.begin() + 1, by_reactor_.end(), is_usable));
+}
+
+// At the plan's limit, a reactor that gets most of the calls takes the place of a quiet connection.
+bool Peer::make_room(unsigned reactor, unsigned cost) {
+  const ConnectionPlan& plan = context_->current_plan();
+  if (reactor == 0 || !plan.is_limited() ||
+      open_for_partitions() < std::max(plan.max_for_calls(expected_), 1U))
+    return true;
+  if (favourite_lead_ == 0) favourite_ = reactor;
+  favourite_lead_ =
+      reactor == favourite_ ? std::min(favourite_lead_ + cost, kDetoursPerSwap) : favourite_lead_ - 1;
+  if (favourite_lead_ < kDetoursPerSwap) return false;
+  const auto quiet = std::find_if(by_reactor_.begin() + 1, by_reactor_.end(),
+                                  [](const auto& each) { return is_usable(each) && each->is_quiet(); });
+  if (quiet == by_reactor_.end()) return false;
+  favourite_lead_ = 0;
+  std::exchange(*quiet, nullptr)
+      ->close({Errc::connection_lost, address_ + ": a busier connection replaces this one"});
+  return true;
+}
+
 void Peer::note_detour(Partition to, unsigned cost) {
-  unsigned& detours = detours_.at(reactor_of(to, reactors()));
+  const unsigned reactor = reactor_for(to);
+  unsigned& detours = detours_.at(reactor);
   detours = std::min(detours + cost, kDetoursPerHandshake);
-  if (detours < kDetoursPerHandshake || open_to(to) || is_crowded() || dials_ == nullptr ||
-      for_calls_.attempt || executor_.now() < for_calls_.retry_at)
+  if (detours < kDetoursPerHandshake || open_to(to) || dials_ == nullptr || for_calls_.attempt ||
+      executor_.now() < for_calls_.retry_at || !make_room(reactor, cost))
     return;
   detours = 0;
   start_dial(for_calls_, {.partition = to});
@@ -98,13 +121,12 @@ Task<Result<Reply>> Peer::call_until(std::shared_ptr<Peer> self, Destination to,
                                      Buffer payload, Instant deadline) {
   std::shared_ptr<Connection> connection = co_await self->connected(to, deadline, to.has_value());
   const bool is_detour = to && connection != self->open_to(to);
-  if (is_detour) self->note_detour(*to, 1);
   Result<Reply> reply = co_await Connection::call_until(std::move(connection), method, std::move(body),
                                                         std::move(payload), deadline)
                             .result();
   // The reactor that forwards may be blocked.
-  if (is_detour && !reply && reply.error().code == Errc::timed_out)
-    self->note_detour(*to, kDetoursPerHandshake);
+  const bool timed_out = !reply && reply.error().code == Errc::timed_out;
+  if (is_detour) self->note_detour(*to, timed_out ? kDetoursPerHandshake : 1);
   co_return reply;
 }
 
@@ -122,17 +144,30 @@ Task<Result<std::shared_ptr<Connection>>> Peer::connected(Destination to, Instan
     if (dials_ == nullptr) co_return fail(Errc::cancelled, "this process is shutting down");
     if (!for_calls_.attempt && executor_.now() < for_calls_.retry_at) co_return fail(for_calls_.last_error);
     const std::shared_ptr<Attempt> attempt =
-        for_calls_.attempt ? for_calls_.attempt
-                           : start_dial(for_calls_, {.partition = is_crowded() ? std::nullopt : to});
-    const Instant patience = std::min(deadline, attempt->began + kPatience);
-    while (!attempt->has_ended) {
-      if (!co_await dialled_.wait_until(patience) && !attempt->has_ended)
-        co_return fail(Errc::unavailable, fmt::format("{}: no connection yet", address_));
-    }
+        for_calls_.attempt ? for_calls_.attempt : start_dial(for_calls_, {.partition = to});
+    co_await wait_for(attempt, deadline);
     // An attempt for another reactor says nothing about ours, unless it has failed.
     const bool was_ours = attempt->has_failed || attempt->reactor == reactor_for(to);
     if (was_ours && !open_to(to)) co_return fail(for_calls_.last_error);
   }
+}
+
+Task<Result<void>> Peer::wait_for(std::shared_ptr<Attempt> attempt, Instant deadline) {
+  const Instant patience = std::min(deadline, attempt->began + kPatience);
+  while (!attempt->has_ended)
+    if (!co_await dialled_.wait_until(patience) && !attempt->has_ended)
+      co_return fail(Errc::unavailable, fmt::format("{}: no connection yet", address_));
+  co_return Result<void>();
+}
+
+Task<Result<std::shared_ptr<Connection>>> Peer::connected_for_transfer(std::size_t max, Instant deadline) {
+  if (dials_ == nullptr) co_return fail(Errc::cancelled, "this process is shutting down");
+  if (std::shared_ptr<Connection> open = for_large_transfer(max)) co_return open;
+  Dialler& dialler = for_transfers_;
+  if (!dialler.attempt && executor_.now() < dialler.retry_at) co_return fail(dialler.last_error);
+  co_await wait_for(dialler.attempt ? dialler.attempt : start_dial(dialler, {.bulk = true}), deadline);
+  if (std::shared_ptr<Connection> open = for_large_transfer(max)) co_return open;
+  co_return fail(dialler.last_error);
 }
 
 std::shared_ptr<Peer::Attempt> Peer::start_dial(Dialler& dialler, Connection::Dialled how) {
@@ -153,7 +188,7 @@ std::shared_ptr<Connection> Peer::for_small_transfer(Partition home) {
 }
 
 std::shared_ptr<Connection> Peer::for_fabric() {
-  if (reactors() > 1) {
+  if (reactors() > 1 || context_->current_plan().uses_carriers()) {
     if (const auto first = std::ranges::find_if(bulk_, is_usable); first != bulk_.end()) return *first;
     (void)for_large_transfer(1);
     return nullptr;
@@ -165,7 +200,6 @@ std::shared_ptr<Connection> Peer::for_fabric() {
 }
 
 std::shared_ptr<Connection> Peer::for_large_transfer(std::size_t max) {
-  if (is_crowded()) max = std::min<std::size_t>(max, 1);
   std::shared_ptr<Connection> best;
   std::size_t open = 0;
   ++turn_;  // equally busy ones take turns, which spreads the load over the peer's reactors
@@ -190,7 +224,7 @@ void Peer::disconnect(const Error& why) {
 Task<void> Peer::dial(std::shared_ptr<Peer> self, Dialler* dialler) {
   const runtime::Span untraced("", nullptr);
   const std::shared_ptr<Attempt> attempt = dialler->attempt;
-  const Result<void> done = co_await self->dial_once(attempt.get());
+  const Result<void> done = co_await self->dial_any_address(attempt.get());
   attempt->has_ended = true;
   attempt->has_failed = !done;
   dialler->attempt = nullptr;
@@ -200,14 +234,15 @@ Task<void> Peer::dial(std::shared_ptr<Peer> self, Dialler* dialler) {
   // For callers that wake only after it has closed again.
   dialler->last_error = {Errc::unavailable, self->address_ + ": the new connection has ended"};
   self->keep(*attempt);
-  co_await self->follow(attempt->connection, self->by_reactor_[0] == attempt->connection);
+  co_await self->follow(attempt.get());
 }
 
 void Peer::keep(Attempt& attempt) {
   const std::shared_ptr<Connection>& connection = attempt.connection;
   const Connection::Dialled& how = attempt.how;
   const Terms& terms = connection->terms();
-  if (terms.peer_is_crowded) crowded_until_ = executor_.now() + kCrowdedFor;
+  if (terms.peer_is_crowded) context_->book->note_crowded(executor_.now());
+  context_->book->learn(address_, terms.peer_addresses);
   if (terms.peer_reactors != reactors()) {
     disconnect({Errc::connection_lost, address_ + ": it has restarted with another number of reactors"});
     by_reactor_.assign(terms.peer_reactors, nullptr);
@@ -219,16 +254,44 @@ void Peer::keep(Attempt& attempt) {
   place = connection;
 }
 
-// Only the connection between the main reactors stays while it is idle.
-Task<void> Peer::follow(std::shared_ptr<Connection> connection, bool is_main) {
+// Handshakes are expensive, and all clients of a job would need them at once. So a client keeps those that a
+// burst of writes needs. Nodes keep only the connection between their main reactors.
+bool Peer::is_worth_keeping(const Attempt& idle) {
+  const bool is_on_main = runtime::reactors_of(context_->env).own_index() == 0;
+  const bool is_to_main = !idle.how.bulk && idle.reactor == 0;
+  if (is_on_main && is_to_main) return true;
+  if (context_->self.node != NodeId{}) return false;
+  const ConnectionPlan& plan = context_->current_plan();
+  if (idle.how.bulk)
+    return !context_->book->has_better(address_, idle.address, executor_.now()) &&
+           (!plan.is_limited() || bulk_.size() <= plan.max_for_transfers(expected_));
+  const std::size_t open = open_for_partitions() + (is_to_main ? 1 : 0);
+  return open <= (plan.is_limited() ? plan.max_for_calls(expected_) : is_on_main ? 0U : 1U);
+}
+
+Task<void> Peer::follow(const Attempt* attempt) {
+  const std::shared_ptr<Connection>& connection = attempt->connection;
+  const bool is_main = by_reactor_[0] == connection;
   const bool stays = is_main && runtime::reactors_of(context_->env).own_index() == 0;
-  bool was_idle = false;
-  if (!stays) was_idle = co_await connection->close_when_idle(kIdleLimit);
+  bool is_surplus = false;
+  while (!is_surplus && co_await connection->wait_until_idle(kIdleLimit)) {
+    is_surplus = !is_worth_keeping(*attempt);
+    if (!is_surplus) connection->ping();
+  }
+  if (is_surplus) {
+    CFS_PROBE(net_idle_connection_closes, "an idle connection is closed");
+    std::erase(bulk_, connection);  // at once, or others would find themselves surplus too
+    connection->close({Errc::connection_lost, address_ + ": closed because it was idle"});
+  }
   co_await connection->ended();
+  const bool was_replaced =
+      !is_main && !attempt->how.bulk && std::ranges::count(by_reactor_, connection) == 0;
   std::ranges::replace(by_reactor_, connection, nullptr);
   std::erase(bulk_, connection);
+  if (is_surplus || was_replaced) co_return;
+  if (!attempt->how.bulk) ++losses_;
   const bool replaces_main = !connection->is_bulk() && !by_reactor_[0];
-  if (was_idle || !(is_main || replaces_main)) co_return;
+  if (!(is_main || replaces_main)) co_return;
   // Idle ones would notice only by a timeout that the peer has restarted.
   for (const std::shared_ptr<Connection>& each : all())
     if (each != by_reactor_[0] && (each->is_bulk() || each->is_quiet()))
@@ -252,16 +315,33 @@ void Peer::note_failure(Dialler& dialler, const Error& error) {
   log::debug("net", "dial failed", {log::kv("address", address_), log::kv("error", error.to_string())});
 }
 
+// Only the node's number proves that an extra address leads to the same machine from here.
+Task<Result<void>> Peer::dial_any_address(Attempt* attempt) {
+  if (attempt->how.bulk && expected_ != NodeId{})
+    attempt->address = context_->book->take(address_, context_->env);
+  if (!attempt->address || *attempt->address == address_) co_return co_await dial_once(attempt).result();
+  const std::string extra = *attempt->address;
+  const Result<void> made = co_await dial_with(attempt, extra, context_->speaks_tls()).result();
+  if (made || dials_ == nullptr) co_return made;
+  co_await dial_once(attempt);
+  attempt->address = context_->book->give_up(address_, extra, executor_.now());
+  log::warn(
+      "net", "a node does not answer at an extra address; using its others",
+      {log::kv("node", expected_), log::kv("address", extra), log::kv("error", made.error().to_string())});
+  co_return Result<void>();
+}
+
 Task<Result<void>> Peer::dial_once(Attempt* attempt) {
-  const Result<void> made = co_await dial_with(attempt, context_->speaks_tls()).result();
+  const Result<void> made = co_await dial_with(attempt, address_, context_->speaks_tls()).result();
   // A release that does not know TLS hangs up.
   if (made || made.error().code != Errc::unsupported || !context_->speaks_plain()) co_return made;
   CFS_PROBE(net_without_tls, "a peer does not know TLS, and is spoken to without");
-  co_return co_await dial_with(attempt, false).result();
+  co_return co_await dial_with(attempt, address_, false).result();
 }
 
-Task<Result<void>> Peer::dial_with(Attempt* attempt, bool tls) {
-  std::unique_ptr<runtime::Stream> stream = co_await connect_within(context_->env, address_, kDialLimit);
+Task<Result<void>> Peer::dial_with(Attempt* attempt, std::string address, bool tls) {
+  const Duration limit = address == address_ ? kDialLimit : kExtraDialLimit;
+  std::unique_ptr<runtime::Stream> stream = co_await connect_within(context_->env, address, limit);
   if (dials_ == nullptr) co_return fail(Errc::cancelled, "this process is shutting down");
   attempt->connection = std::make_shared<Connection>(context_, std::move(stream), Side::client, *handlers_);
   attempt->how.expected = expected_;

@@ -1,10 +1,12 @@
 #include "net/detail/send_queue.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace claudefs::net::detail {
 namespace {
 constexpr std::size_t kBlockBytes = 32u << 10;
+constexpr std::size_t kLeanSendBlockBytes = 2u << 10;
 // To copy so much is cheaper than another piece, which is a TLS record of its own. A read of 4 KiB fits.
 constexpr std::size_t kCopyBytes = 8u << 10;
 static_assert(kCopyBytes <= kMaxInlinePayload);
@@ -34,11 +36,18 @@ std::vector<Buffer> SendQueue::take() {
   return std::exchange(pieces_, {});
 }
 
+void SendQueue::set_lean(bool is_lean) {
+  is_lean_ = is_lean;
+  close_piece();
+  block_ = {};
+  open_at_ = used_ = 0;
+}
+
 void SendQueue::copy_in(ByteSpan bytes) {
   if (bytes.empty()) return;
   if (block_.size() - used_ < bytes.size()) {
     close_piece();
-    block_ = Buffer::allocate(kBlockBytes);
+    block_ = Buffer::allocate(is_lean_ ? std::max(kLeanSendBlockBytes, bytes.size()) : kBlockBytes);
     open_at_ = used_ = 0;
   }
   std::memcpy(block_.data() + used_, bytes.data(), bytes.size());

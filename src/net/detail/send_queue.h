@@ -22,6 +22,8 @@ class SendQueue {
   // Sets the lengths and checksum in the header from the content.
   void push(FrameHeader header, const Buffer& body, const Buffer& payload);
   void skip_content_crc() { checks_content_ = false; }
+  void set_lean(bool is_lean);  // it then keeps only a small block
+  std::size_t buffer_bytes() const { return block_.size(); }
   bool empty() const { return pieces_.empty() && open_at_ == used_; }
   // Returns everything that is queued, in order. These bytes count as waiting until written() is called.
   std::vector<Buffer> take();
@@ -37,6 +39,7 @@ class SendQueue {
   std::vector<Buffer> pieces_;
   std::vector<BypassedPiece> bypassed_;
   bool checks_content_ = true;
+  bool is_lean_ = false;
   Buffer block_;
   std::size_t open_at_ = 0;  // [open_at_, used_) of the block is the piece that is being filled
   std::size_t used_ = 0;

@@ -26,13 +26,13 @@ class ServerImpl final : public Server {
     context_->rights = group().rights.reader();
     context_->dispatcher->server_started(
         {&handlers_, [this](detail::Greeted greeted) { adopt(std::move(greeted)); }, context_->self.node});
-    if (listener_) scope_.spawn(accept_loop());
+    if (listener_) scope_.spawn(accept_loop(listener_.get()));
   }
   ~ServerImpl() override {
     context_->dispatcher->server_ended();
     own_->close();
     for (const auto& [id, connection] : connections_) connection->abandon();
-    if (listener_) listener_->close();
+    close_listeners();
   }
   std::string address() const override { return listener_ ? listener_->address() : ""; }
   std::size_t connections() const override { return group().connection_count(); }
@@ -41,8 +41,23 @@ class ServerImpl final : public Server {
   void set_link_acceptor(LinkAcceptor accept) { context_->accept_link = std::move(accept); }
   ServerGroup& group() const { return *context_->dispatcher->group(); }
 
+  Result<void> add_address(std::string extra) {
+    if (context_->extra_addresses.size() == detail::kMaxExtraAddresses)
+      return fail(Errc::invalid_argument,
+                  fmt::format("a node has at most {} extra addresses", detail::kMaxExtraAddresses));
+    const std::string port = extra.substr(std::min(extra.rfind(':'), extra.size()));
+    const bool is_covered =
+        address() == "[::]" + port || (address() == "0.0.0.0" + port && !extra.starts_with('['));
+    if (!is_covered) {
+      TRY_ASSIGN(auto listener, context_->env.network().listen(extra));
+      scope_.spawn(accept_loop(extra_listeners_.emplace_back(std::move(listener)).get()));
+    }
+    context_->extra_addresses.push_back(std::move(extra));
+    return {};
+  }
+
   Task<void> stop() override {
-    if (listener_) listener_->close();
+    close_listeners();
     handlers_.stop_accepting();
     for (const auto& [id, connection] : connections_)
       connection->close({Errc::connection_lost, "this process is shutting down"});
@@ -51,8 +66,13 @@ class ServerImpl final : public Server {
   }
 
  private:
-  Task<void> accept_loop() {
-    while (auto stream = co_await runtime::accept_next(context_->env.executor(), *listener_)) {
+  void close_listeners() {
+    if (listener_) listener_->close();
+    for (const std::unique_ptr<runtime::Listener>& each : extra_listeners_) each->close();
+  }
+
+  Task<void> accept_loop(runtime::Listener* listener) {
+    while (auto stream = co_await runtime::accept_next(context_->env.executor(), *listener)) {
       if (!handlers_.accepting()) break;
       scope_.spawn(greet(std::make_shared<detail::Connection>(context_, std::move(stream),
                                                               detail::Side::server, handlers_)));
@@ -114,6 +134,7 @@ class ServerImpl final : public Server {
 
   std::shared_ptr<detail::Context> context_;
   std::unique_ptr<runtime::Listener> listener_;
+  std::vector<std::unique_ptr<runtime::Listener>> extra_listeners_;
   detail::FabricService fabric_;
   u64 last_connection_ = 0;
   std::map<u64, std::shared_ptr<detail::Connection>> connections_;  // in the order in which they came
@@ -156,6 +177,10 @@ std::vector<ConnectionInfo> connections_of(const Server& server) {
   for (ServerGroup::Entry& entry : group_of(server).connections())
     if (!entry.is_bulk) out.push_back(std::move(entry.info));
   return out;
+}
+
+Result<void> add_address(Server& server, const std::string& address) {
+  return dynamic_cast<ServerImpl&>(server).add_address(address);
 }
 
 void divert_links(Server& server, LinkAcceptor accept) {

@@ -14,7 +14,7 @@ class ServerGroup final : public std::enable_shared_from_this<ServerGroup> {
  public:
   explicit ServerGroup(std::vector<runtime::Executor*> executors);
   unsigned count() const { return static_cast<unsigned>(executors_.size()); }
-  std::size_t crowded_from = 16384;  // connections; each has about 200 KiB of buffers. Set it before listen()
+  std::size_t crowded_from = 16384;  // connections; a busy one has 300 KiB of buffers. Set it before listen()
   const runtime::Published<ClientRights> rights;  // see override_rights(); read it through a reader()
 
   // Call it on `reactor`. Null: its server is gone.

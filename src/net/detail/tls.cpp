@@ -18,6 +18,7 @@ constexpr std::size_t kReceiveBytes = 128u << 10;
 // What is received with a header has to be copied if it turns out to be a payload.
 constexpr std::size_t kHeaderReceiveBytes = 2u << 10;
 constexpr std::size_t kRecordBlockBytes = 64u << 10;
+constexpr std::size_t kLeanRecordBytes = kHeaderReceiveBytes;  // in place of both sizes above
 // So much is encrypted before it is sent. While the kernel sends it, other tasks run. More would not stay in
 // the processor's cache until the kernel copies it.
 constexpr std::size_t kSendBytes = 256u << 10;
@@ -217,7 +218,7 @@ void TlsStream::Records::put(ByteSpan bytes) {
   while (!bytes.empty()) {
     if (block_end == block.size()) {
       close_block();
-      block = Buffer::allocate(kRecordBlockBytes);
+      block = Buffer::allocate(is_lean ? kLeanRecordBytes : kRecordBlockBytes);
       block_from = block_end = 0;
     }
     const std::size_t part = std::min(bytes.size(), block.size() - block_end);
@@ -267,6 +268,17 @@ TlsStream::TlsStream(std::unique_ptr<runtime::Stream> under, std::shared_ptr<con
   if (socket != nullptr && settings_->uses_kernel_) kernel_.emplace(*socket, tls_.get());
 }
 
+void TlsStream::set_lean(bool is_lean) {
+  records_.is_lean = is_lean;
+  records_.close_block();
+  records_.block = {};
+  records_.block_from = records_.block_end = 0;
+  if (is_lean)
+    SSL_set_mode(tls_.get(), SSL_MODE_RELEASE_BUFFERS);
+  else
+    SSL_clear_mode(tls_.get(), SSL_MODE_RELEASE_BUFFERS);
+}
+
 Task<Result<void>> TlsStream::send_records() {
   while (records_.waiting != 0) co_await under_->write(records_.pieces());
   co_return Result<void>();
@@ -274,7 +286,9 @@ Task<Result<void>> TlsStream::send_records() {
 
 // Call it when OpenSSL has read all that was received. Returns 0 at the end of the stream.
 Task<Result<std::size_t>> TlsStream::receive_records() {
-  if (!std::exchange(own_block_, true)) records_.received = Buffer::allocate(kReceiveBytes);
+  const std::size_t size = records_.is_lean ? kLeanRecordBytes : kReceiveBytes;
+  if (!std::exchange(own_block_, true) || records_.received.size() != size)
+    records_.received = Buffer::allocate(size);
   MutableByteSpan into = records_.received.mutable_span();
   // Records that follow the handshake must stay in the socket, for the kernel to decrypt.
   if (kernel_ && SSL_in_init(tls_.get()) == 1) into = into.first(std::min(into.size(), records_.wanted));
@@ -316,7 +330,7 @@ Task<Result<CertificateFacts>> TlsStream::shake_hands(WallTime now, runtime::Off
   }
   co_await send_records();
   if (kernel_) runtime::count_kernel_tls_connection(kernel_->start(tls_.get(), has_unread()));
-  if (kernel_ && kernel_->receives()) records_ = {};
+  if (kernel_ && kernel_->receives()) records_ = {.is_lean = records_.is_lean};
   co_return facts_of_peer();
 }
 

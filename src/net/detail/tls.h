@@ -62,19 +62,23 @@ class TlsStream final : public runtime::Stream {
   runtime::Task<Result<std::size_t>> read_bypassed(MutableByteSpan into);
   runtime::Task<Result<void>> write_mixed(std::vector<Buffer> pieces, std::vector<BypassedPiece> bypassed);
   void expire_send_key() { send_key_expired_ = true; }  // the next write updates it
+  // From the next read and write on, it keeps only small buffers, and OpenSSL none.
+  void set_lean(bool is_lean);
+  std::size_t buffer_bytes() const { return records_.received.size() + records_.block.size(); }
   void close() override { under_->close(); }
   std::string peer() const override { return under_->peer(); }
   bool move_to(runtime::IoReactor& reactor) override { return under_->move_to(reactor); }
 
   // What OpenSSL reads from and writes to.
   struct Records {
-    Buffer received;
+    Buffer received{};
     std::size_t received_from = 0, received_end = 0;  // what OpenSSL has not read yet
     std::size_t wanted = 0;  // by OpenSSL's last read, which never goes beyond a record
-    std::vector<Buffer> to_send;
-    Buffer block;  // continues `to_send`
+    std::vector<Buffer> to_send{};
+    Buffer block{};  // continues `to_send`
     std::size_t block_from = 0, block_end = 0;
     std::size_t waiting = 0;  // bytes to send
+    bool is_lean = false;
 
     std::size_t take(MutableByteSpan into);
     void put(ByteSpan bytes);

@@ -1,6 +1,9 @@
 // Goal: every request reaches the reactor that serves it, whichever connection it takes.
 // Method: a server on four reactors, in the simulated world, and on real threads with TLS.
+#include <numeric>
+
 #include "base/tests/with_mutant.h"
+#include "net/detail/peer.h"
 #include "net/detail/server_group.h"
 #include "net/tests/reactor_servers.h"
 #include "net/transfer.h"
@@ -91,6 +94,12 @@ struct SimulatedDispatch : ::testing::Test {
     servers.emplace(far, self);
     EXPECT_TRUE(sim::run(world, far, servers->start("far:1")).value());
   }
+  void restart(unsigned reactors) {
+    far.crash();
+    servers.reset();
+    far.restart();
+    start(reactors);
+  }
   template <class T>
   T run(Task<T> task) {
     return sim::run(world, near, std::move(task)).value();
@@ -140,19 +149,37 @@ TEST_F(SimulatedDispatch, ConnectionsOpenLazilyAndCloseWhenIdle) {
   EXPECT_EQ(when_busy("01231"), "01231");
 }
 
+Task<Result<void>> visit_all_partitions(Client* client) {
+  for (int round = 0; round < 300; ++round)
+    for (u8 partition = 0; partition < 16; ++partition)
+      co_await to_partition(*client, {partition}).call("far:1", kRouted, where_body(partition), {}, 30s);
+  co_return Result<void>();
+}
+
 TEST_F(SimulatedDispatch, ACrowdedServerGetsFewConnections) {
+  restart(16);
   servers->group->crowded_from = 1;
-  for (int i = 0; i < 600; ++i) ASSERT_EQ(run(visit_partitions(client.get(), "far:1", kRouted)), "01231");
-  EXPECT_EQ(connections(), 2U);
+  EXPECT_TRUE(run(visit_all_partitions(client.get())));
+  EXPECT_EQ(connections(), 7U) << "one for each reactor otherwise";
+}
+
+TEST_F(SimulatedDispatch, InALargeClusterABusyPartitionTakesThePlaceOfAnother) {
+  restart(16);
+  for (u16 node = 1; node <= 12; ++node) client->expect(fmt::format("other{}:1", node), NodeId{node});
+  EXPECT_TRUE(run(visit_all_partitions(client.get())));
+  EXPECT_EQ(connections(), 4U);
+  std::string served;
+  for (int i = 0; i < 1100; ++i) served = run(ask_where(to_partition(*client, {9}), "far:1", kEverywhere));
+  EXPECT_EQ(served, "9");
+  world.run_for(10min);
+  EXPECT_EQ(connections(), 4U);
+  EXPECT_EQ(client->stats().connections_made, 5U);
 }
 
 TEST_F(SimulatedDispatch, ARestartWithAnotherCountIsFollowed) {
   for (const auto& [count, expected] :
        {std::pair{4U, "01231"}, {3U, "01212"}, {2U, "00000"}, {5U, "01234"}}) {
-    far.crash();
-    servers.reset();
-    far.restart();
-    start(count);
+    restart(count);
     world.run_for(30s);
     (void)run(visit_partitions(client.get(), "far:1", kRouted));  // finds the old connections dead
     EXPECT_EQ(when_busy(expected), expected);
@@ -194,6 +221,85 @@ TEST_F(SimulatedDispatch, LargeTransfersSpreadOverTheFurtherReactors) {
   }
   for (unsigned index = 0; index < 4; ++index)
     EXPECT_EQ(servers->parts[index]->service.begun, index == 0 ? 0U : 10U);
+}
+
+TEST_F(SimulatedDispatch, AnIdleBulkConnectionStaysWithSmallBuffers) {
+  Identity caller = identity(0);
+  self.tls = caller.tls = Identity::Tls::required;
+  restart(4);
+  client = Client::create(near, caller);
+  const auto send = [this] {
+    return run(client->call_bulk("far:1", kEverywhere, where_body(0), pattern(1_MiB), 5s));
+  };
+  for (int round = 0; round < 3; ++round, world.run_for(1s)) ASSERT_TRUE(send());
+  const auto own = detail::find_peer(*client, "far:1")->for_large_transfer(1);
+  const auto theirs = std::dynamic_pointer_cast<detail::Connection>(servers->parts[1]->caller.lock());
+  ASSERT_TRUE(own->is_bulk() && theirs != nullptr);
+  EXPECT_GT(std::min(own->buffer_bytes(), theirs->buffer_bytes()), 200_KiB);
+  world.run_for(1h);
+  EXPECT_LE(std::max(own->buffer_bytes(), theirs->buffer_bytes()), 8_KiB);
+  EXPECT_TRUE(send().value().payload == pattern(1_MiB));
+  EXPECT_EQ(client->stats().connections_made, 2U);
+}
+
+struct SeveralAddresses : SimulatedDispatch {
+  SeveralAddresses() { client->expect("far:1", self.node); }
+  void add(const std::string& address) { ASSERT_TRUE(add_address(*servers->parts[0]->server, address)); }
+  static Task<void> send(Client* caller) { EXPECT_TRUE(co_await echo_transfer(caller, kBulkBytes)); }
+  static Task<void> burst(runtime::Env* env, Client* caller) {
+    runtime::Scope scope(env->executor());
+    for (int i = 0; i < 8; ++i) scope.spawn(send(caller));
+    co_await scope.join();
+  }
+  // Of the bulk connections.
+  std::multiset<std::string> addresses_in_use() {
+    for (int round = 0; round < 10; ++round, world.run_for(1s))
+      EXPECT_TRUE(sim::run(world, near, burst(&near, client.get())));
+    std::multiset<std::string> out;
+    for (int i = 0; i < 3; ++i)
+      out.insert(detail::find_peer(*client, "far:1")->for_large_transfer(3)->peer_address());
+    return out;
+  }
+};
+
+TEST_F(SeveralAddresses, EachTakesABulkConnection) {
+  add("far:2");
+  add("far:3");
+  EXPECT_EQ(addresses_in_use(), (std::multiset<std::string>{"far:1", "far:2", "far:3"}));
+}
+
+TEST_F(SeveralAddresses, OneThatLeadsToAnotherMachineIsLeftOut) {
+  // As for a client whose own network has the same private addresses.
+  const Service stranger(near);
+  const auto other = Server::start(near, "near:2", identity(8), stranger.methods).value();
+  add("localhost:2");
+  EXPECT_EQ(addresses_in_use(), (std::multiset<std::string>{"far:1", "far:1", "far:1"}));
+  EXPECT_EQ(stranger.begun, 0U);
+}
+
+TEST(ConnectionPlans, GiveEachNodeOfALargeClusterSixConnectionsOnEvenlyLoadedReactors) {
+  for (const unsigned reactors : {3U, 4U, 16U, 64U}) {
+    std::vector<unsigned> further(reactors - 1);
+    std::iota(further.begin(), further.end(), 1U);
+    std::vector<detail::ConnectionPlan> plans(reactors);
+    for (unsigned own = 0; own < reactors; ++own) {
+      plans[own].set_siblings(further, own);
+      for (u16 node = 1; node <= 12; ++node) plans[own].add_node(NodeId{node});
+    }
+    std::vector<unsigned> bulk(reactors);
+    for (NodeId node{1}; node.value <= 12; ++node.value) {
+      unsigned connections = 1;
+      for (unsigned own = 0; own < reactors; ++own) {
+        connections += plans[own].max_for_calls(node) + plans[own].max_for_transfers(node);
+        bulk[own] += plans[own].max_for_transfers(node);
+        EXPECT_NE(plans[plans[own].carrier_of_calls(node)].max_for_calls(node), 0U);
+        EXPECT_NE(plans[plans[own].carrier_of_transfer(node)].max_for_transfers(node), 0U);
+      }
+      EXPECT_LE(connections, 6U);
+    }
+    const auto [least, most] = std::minmax_element(bulk.begin() + 1, bulk.end());
+    EXPECT_LE(*most - *least, 1U);
+  }
 }
 
 TEST_F(SimulatedDispatch, SmallTransfersShareTheConnectionsForCalls) {

@@ -4,6 +4,7 @@
 #include <rdma/fi_errno.h>
 #include <rdma/fi_rma.h>
 
+#include <algorithm>
 #include <array>
 
 #include "base/log.h"
@@ -66,6 +67,10 @@ void OfiEndpoint::close(const std::string& reason) {
   changed_.notify_all();
   for (FabricLink* link : links_) link->close(reason);
   context_.closing.spawn(finish_closing(shared_from_this()));
+}
+
+void OfiEndpoint::link_closed(const std::string& reason) {
+  if (used_by_ != Users::listener && std::ranges::all_of(links_, &FabricLink::is_closed)) close(reason);
 }
 
 // EFA and CXI wait in fi_close() for outstanding packets, which takes seconds with a dead peer.
@@ -159,6 +164,12 @@ void OfiEndpoint::abandon(OfiTransfer& transfer) {
     close("the node reopened its endpoint, because too many transfers to lost peers never ended");
 }
 
+void OfiEndpoint::abandon_exposed(u64 bytes) {
+  abandoned_bytes_ += bytes;
+  if (++abandoned_ > kMaxAbandoned || abandoned_bytes_ > kMaxAbandonedExposedBytes)
+    close("the caller reopened its endpoint, because too many transfers to lost nodes never ended");
+}
+
 Task<void> OfiEndpoint::watch(fid* queue) {
   for (drain(); !closed_; drain()) {
     const Result<void> woken = co_await wait_for_ofi(&context_.loop, &domain().fabric(), queue);
@@ -170,7 +181,7 @@ Task<void> OfiEndpoint::watch(fid* queue) {
 Task<void> OfiEndpoint::poll() {
   const Duration interval = can_wait_ ? Duration(5ms) : Duration(50us);
   for (drain(); !closed_; drain()) {
-    if (handles_->exposed.empty() && handles_->posted.size() == abandoned_)
+    if (handles_->exposed.size() + handles_->posted.size() == abandoned_)
       (void)co_await work_arrived_.wait_until(context_.loop.now() + 1s);
     else
       co_await context_.loop.sleep(interval);

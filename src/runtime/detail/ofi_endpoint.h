@@ -19,6 +19,7 @@ struct OfiContext {
   Offload& workers;
   OfiProvider provider;
   FabricMemory& memory;
+  unsigned card = 0;  // see nth_ofi_card(); each reactor takes the next
   Scope closing{loop};
 };
 
@@ -36,6 +37,7 @@ class OfiEndpoint : public std::enable_shared_from_this<OfiEndpoint> {
   // A transfer to a dead peer may never complete. Above these limits, a shared endpoint closes.
   static constexpr std::size_t kMaxAbandoned = 128;
   static constexpr u64 kMaxAbandonedBytes = 256_MiB;
+  static constexpr u64 kMaxAbandonedExposedBytes = 32_MiB;
 
   // Delays the provider's close. Hold one, from before close(), while a worker or a local variable has
   // anything of this endpoint.
@@ -52,8 +54,10 @@ class OfiEndpoint : public std::enable_shared_from_this<OfiEndpoint> {
     OfiEndpoint& endpoint_;
   };
 
-  // `shared`: by all links of a listener, so that one peer's error must not close it.
-  OfiEndpoint(OfiContext& context, bool shared) : context_(context), shared_(shared) {}
+  // One peer's error must not close a shared endpoint. That of callers closes with the last of its links.
+  enum class Users : u8 { one_link, listener, callers };
+  OfiEndpoint(OfiContext& context, Users users)
+      : context_(context), used_by_(users), shared_(users != Users::one_link) {}
   ~OfiEndpoint() { close_handles(); }
 
   Result<void> open(std::shared_ptr<OfiDomain> domain, fi_info& info);  // may block, on any thread
@@ -63,6 +67,7 @@ class OfiEndpoint : public std::enable_shared_from_this<OfiEndpoint> {
   bool is_closed() const { return closed_; }
   bool is_shared() const { return shared_; }
   void attach(FabricLink& link) { links_.insert(&link); }
+  void link_closed(const std::string& reason);
   void detach(FabricLink& link) { links_.erase(&link); }
 
   // The rest requires an open endpoint, or a Use.
@@ -78,6 +83,8 @@ class OfiEndpoint : public std::enable_shared_from_this<OfiEndpoint> {
   Result<bool> post(const std::shared_ptr<OfiTransfer>& transfer, std::size_t bytes, RemoteBuffer remote,
                     u64 direction);
   void abandon(OfiTransfer& transfer);  // which is posted and has no outcome
+  // An exposed buffer that a peer may still access. It keeps its key, so that no other buffer gets that.
+  void abandon_exposed(u64 bytes);
 
  private:
   // The members close from last to first.
@@ -102,6 +109,7 @@ class OfiEndpoint : public std::enable_shared_from_this<OfiEndpoint> {
   Result<void> complete(const void* context, Result<void> outcome);
 
   OfiContext& context_;
+  const Users used_by_;
   const bool shared_;
   std::unique_ptr<Handles> handles_ = std::make_unique<Handles>();
   std::map<std::string, OfiPeer> peers_;

@@ -79,6 +79,12 @@ class OfiConnectedListener final : public FabricListener {
   Scope scope_;
 };
 
+Result<void> open_in_new_domain(OfiEndpoint& endpoint, FabricMemory& memory, fi_info& info) {
+  TRY_ASSIGN(auto fabric, open_ofi_fabric(info));
+  TRY_ASSIGN(auto domain, OfiDomain::open(memory, std::move(fabric), info));
+  return endpoint.open(std::move(domain), info);
+}
+
 // One endpoint serves all links, because a card has only a few hundred.
 class OfiConnectionlessListener final : public FabricListener {
  public:
@@ -88,7 +94,7 @@ class OfiConnectionlessListener final : public FabricListener {
   }
 
   Result<void> open(const std::string& host) {
-    TRY_ASSIGN(info_, find_ofi_device(context_.provider, {host, 0}, FI_SOURCE));
+    TRY_ASSIGN(info_, find_ofi_device(context_.provider, {host, 0}, FI_SOURCE, context_.card));
     return open_endpoint();
   }
   std::string address() const override { return address_; }
@@ -99,10 +105,8 @@ class OfiConnectionlessListener final : public FabricListener {
 
  private:
   Result<void> open_endpoint() {
-    TRY_ASSIGN(auto fabric, open_ofi_fabric(*info_));
-    TRY_ASSIGN(auto domain, OfiDomain::open(context_.memory, std::move(fabric), *info_));
-    auto endpoint = std::make_shared<OfiEndpoint>(context_, true);
-    TRY(endpoint->open(std::move(domain), *info_));
+    auto endpoint = std::make_shared<OfiEndpoint>(context_, OfiEndpoint::Users::listener);
+    TRY(open_in_new_domain(*endpoint, context_.memory, *info_));
     TRY_ASSIGN(address_, ofi_address_of(context_.provider, endpoint->handle()->fid));
     endpoint_ = std::move(endpoint);
     endpoint_->start();
@@ -121,7 +125,9 @@ class OfiFabric final : public Fabric {
       : provider_(provider),
         context_{loop, workers, ofi_provider(provider), totals != nullptr ? *totals : memory} {}
   std::unique_ptr<Fabric> for_reactor(Env& env) override {
-    return dynamic_cast<UringNetwork&>(env.network()).make_fabric(provider_, &memory);
+    auto fabric = dynamic_cast<UringNetwork&>(env.network()).make_fabric(provider_, &memory);
+    static_cast<OfiFabric&>(*fabric).context_.card = reactors_of(env).own_index();
+    return fabric;
   }
   Result<std::unique_ptr<FabricListener>> listen(const std::string& address) override {
     TRY_ASSIGN(const std::string host, ip_host_of(address));
@@ -132,12 +138,35 @@ class OfiFabric final : public Fabric {
                                        : listen_with<OfiConnectionlessListener>(host);
   }
   Task<Result<std::shared_ptr<FabricLink>>> connect(std::string address, u64 token) override {
+    if (!context_.provider.connected) co_return co_await call(std::move(address)).result();
     const auto link = std::make_shared<OfiLink>(context_);
     co_await link->connect(std::move(address), token);
     co_return std::shared_ptr<FabricLink>(link);
   }
 
  private:
+  // All links through one device share an endpoint: MPI and NCCL need the few hundred that a card has.
+  Task<Result<std::shared_ptr<FabricLink>>> call(std::string address) {
+    const auto turn = co_await opening_.lock();
+    Result<OfiPtr<fi_info>> route;
+    co_await context_.workers.run([&] { route = find_ofi_route(context_, address); });
+    const OfiPtr<fi_info> info = co_await std::move(route);
+    std::string device = info->domain_attr->name != nullptr ? info->domain_attr->name : "";
+    if (info->src_addr != nullptr) device.append(static_cast<const char*>(info->src_addr), info->src_addrlen);
+    std::shared_ptr<OfiEndpoint> endpoint = callers_[device].lock();
+    if (!endpoint || endpoint->is_closed()) {
+      endpoint = std::make_shared<OfiEndpoint>(context_, OfiEndpoint::Users::callers);
+      Result<void> opened;
+      co_await context_.workers.run([&] { opened = open_in_new_domain(*endpoint, context_.memory, *info); });
+      co_await std::move(opened);
+      endpoint->start();
+      callers_[device] = endpoint;
+    }
+    const auto link = std::make_shared<OfiLink>(context_, std::move(endpoint));
+    co_await link->call(address);
+    co_return std::shared_ptr<FabricLink>(link);
+  }
+
   template <class Listener>
   Result<std::unique_ptr<FabricListener>> listen_with(const std::string& host) {
     auto listener = std::make_unique<Listener>(context_);
@@ -147,6 +176,8 @@ class OfiFabric final : public Fabric {
 
   const std::string provider_;
   OfiContext context_;
+  Mutex opening_{context_.loop};
+  std::map<std::string, std::weak_ptr<OfiEndpoint>> callers_;  // by device
 };
 
 // CAP_IPC_LOCK lifts the limit, but not in a user namespace. So ask the kernel, without touching a page.
@@ -190,6 +221,13 @@ std::unique_ptr<Fabric> UringNetwork::make_fabric(const std::string& provider, F
 }
 
 }  // namespace detail
+
+std::vector<std::string> TransportOptions::addresses() const {
+  std::vector<std::string> out;
+  for (std::size_t from = 0; !address.empty() && from <= address.size(); from += out.back().size() + 1)
+    out.push_back(address.substr(from, address.find(',', from) - from));
+  return out;
+}
 
 void open_transport(Env& env, const TransportOptions& options) {
   Transport& transport = transport_of(env);

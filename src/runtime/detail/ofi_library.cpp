@@ -70,7 +70,7 @@ OfiPtr<fi_info> ofi_hints(const OfiProvider& provider, bool server) {
   hints->caps = FI_RMA | FI_READ | FI_WRITE | FI_REMOTE_READ | FI_REMOTE_WRITE;
   hints->ep_attr->type = FI_EP_RDM;
   hints->tx_attr->op_flags = FI_DELIVERY_COMPLETE;
-  // EFA allocates a packet buffer for each entry, and a caller has an endpoint for each node.
+  // EFA allocates a packet buffer for each entry, and a caller receives no messages.
   if (!server) hints->rx_attr->size = 8 * kOfiQueueDepth;
   hints->domain_attr->mr_mode |= FI_MR_ENDPOINT;
   return hints;
@@ -97,7 +97,18 @@ Result<void> check_ofi(i64 status, std::string_view action) {
   return fail(Errc::unavailable, fmt::format("{}: {}", action, ofi()->strerror(static_cast<int>(-status))));
 }
 
-Result<OfiPtr<fi_info>> find_ofi_device(const OfiProvider& provider, const HostPort& at, u64 flags) {
+const fi_info& nth_ofi_card(const fi_info& list, unsigned card) {
+  const auto name_of = [](const fi_info* info) {
+    return std::string_view(info->domain_attr->name != nullptr ? info->domain_attr->name : "");
+  };
+  std::vector<const fi_info*> cards;
+  for (const fi_info* each = &list; each != nullptr; each = each->next)
+    if (std::ranges::count(cards, name_of(each), name_of) == 0) cards.push_back(each);
+  return *cards[card % cards.size()];
+}
+
+Result<OfiPtr<fi_info>> find_ofi_device(const OfiProvider& provider, const HostPort& at, u64 flags,
+                                        unsigned card) {
   const OfiPtr<fi_info> hints = ofi_hints(provider, flags == FI_SOURCE);
   // Below 1.18, EFA emulates RDMA on cards that have it.
   const u32 version =
@@ -115,6 +126,8 @@ Result<OfiPtr<fi_info>> find_ofi_device(const OfiProvider& provider, const HostP
                                   flags == FI_SOURCE ? "has the address" : "reaches", at.host));
   TRY(check_ofi(status, "find an RDMA device"));
   OfiPtr<fi_info> device(found);
+  if (!provider.uses_ip) device.reset(ofi()->dupinfo(&nth_ofi_card(*found, card)));
+  CFS_CHECK(device != nullptr);
   // A write completes there when it has left the card, so the reply on TCP could overtake its data.
   if (!any && device->ep_attr->protocol == FI_PROTO_IWARP)
     return fail(

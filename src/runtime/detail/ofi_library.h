@@ -33,8 +33,11 @@ Result<void> load_ofi();  // the functions below require its success
 // Fails if `status` is negative.
 Result<void> check_ofi(i64 status, std::string_view action);
 // Finds the device with the local address (`flags` FI_SOURCE), or with a route to the remote one. With an
-// empty host, or a provider without IP, any device. May block.
-Result<OfiPtr<fi_info>> find_ofi_device(const OfiProvider& provider, const HostPort& at, u64 flags);
+// empty host, any device; for a provider without IP, that of nth_ofi_card(). May block.
+Result<OfiPtr<fi_info>> find_ofi_device(const OfiProvider& provider, const HostPort& at, u64 flags,
+                                        unsigned card = 0);
+// The first entry for a card in a list of fi_getinfo(), which may have several. `card` wraps around.
+const fi_info& nth_ofi_card(const fi_info& list, unsigned card);
 Result<std::shared_ptr<fid_fabric>> open_ofi_fabric(const fi_info& info);
 
 // `open` stores a new object through its argument and returns a status.

@@ -15,7 +15,9 @@ class OfiLink::Region final : public FabricRegion {
     link_.endpoint_->keep_exposed(std::move(memory));
   }
   ~Region() override {
-    if (memory_ != nullptr) link_.close("a transfer was abandoned");
+    if (memory_ == nullptr) return;
+    link_.close("a transfer was abandoned");
+    link_.endpoint_->abandon_exposed(remote_.length);
   }
   RemoteBuffer remote() const override { return remote_; }
   Task<void> release() override {
@@ -49,7 +51,8 @@ class OfiLink::Posted {
 OfiLink::OfiLink(OfiContext& context, std::shared_ptr<OfiEndpoint> shared)
     : FabricLink(context.loop),
       context_(context),
-      endpoint_(shared ? std::move(shared) : std::make_shared<OfiEndpoint>(context, false)) {
+      endpoint_(shared ? std::move(shared)
+                       : std::make_shared<OfiEndpoint>(context, OfiEndpoint::Users::one_link)) {
   endpoint_->attach(*this);
 }
 
@@ -58,20 +61,25 @@ OfiLink::~OfiLink() {
   endpoint_->detach(*this);
 }
 
-Result<void> OfiLink::open_endpoint(const std::string& address, u64 token) {
-  const OfiProvider& provider = context_.provider;
+Result<OfiPtr<fi_info>> find_ofi_route(const OfiContext& context, const std::string& address) {
+  const OfiProvider& provider = context.provider;
   TRY(parse_ofi_address(provider, address));
   TRY_ASSIGN(const HostPort to, provider.uses_ip ? parse_host_port(address) : HostPort());
-  TRY_ASSIGN(const OfiPtr<fi_info> info, find_ofi_device(provider, to, 0));
+  return find_ofi_device(provider, to, 0, context.card);
+}
+
+Result<void> OfiLink::open_endpoint(const std::string& address, u64 token) {
+  TRY_ASSIGN(const OfiPtr<fi_info> info, find_ofi_route(context_, address));
   TRY_ASSIGN(auto fabric, open_ofi_fabric(*info));
   TRY_ASSIGN(auto domain, OfiDomain::open(context_.memory, std::move(fabric), *info));
   TRY(endpoint_->open(std::move(domain), *info));
-  if (provider.connected) {
-    token = htole64(token);
-    return check_ofi(fi_connect(endpoint_->handle(), info->dest_addr, &token, sizeof token),
-                     "RDMA connection");
-  }
-  TRY_ASSIGN(own_address_, ofi_address_of(provider, endpoint_->handle()->fid));
+  token = htole64(token);
+  return check_ofi(fi_connect(endpoint_->handle(), info->dest_addr, &token, sizeof token), "RDMA connection");
+}
+
+Result<void> OfiLink::call(const std::string& address) {
+  if (endpoint_->is_closed()) return fail(Errc::connection_lost, "the endpoint has closed");
+  TRY_ASSIGN(own_address_, ofi_address_of(context_.provider, endpoint_->handle()->fid));
   TRY_ASSIGN(peer_, endpoint_->add_peer(address));  // EFA serves only initiators in the address vector
   return {};
 }
@@ -110,7 +118,7 @@ Result<void> OfiLink::set_peer(const std::string& address, const std::string& co
 }
 
 void OfiLink::disconnect() {
-  if (!endpoint_->is_shared()) endpoint_->close(reason());
+  endpoint_->link_closed(reason());
   peer_.reset();
   changed_.notify_all();
 }
@@ -131,7 +139,6 @@ Task<Result<std::unique_ptr<OfiRegistration>>> OfiLink::register_memory(Buffer b
 }
 
 Task<Result<std::unique_ptr<FabricRegion>>> OfiLink::expose(Buffer buffer, RemoteAccess access) {
-  CFS_CHECK(!endpoint_->is_shared());
   co_await check_open();
   const OfiEndpoint::Use use(*endpoint_);
   const u64 flags = access == RemoteAccess::read ? FI_REMOTE_READ : FI_REMOTE_WRITE;

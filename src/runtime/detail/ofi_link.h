@@ -1,10 +1,14 @@
-// A link over libfabric. The caller's end has its own endpoint and protection domain, so its keys are void on
-// other links. A server's ends expose nothing, and share a domain, or without connections an endpoint.
+// A link over libfabric. With connections, the caller's end has its own endpoint and protection domain, so
+// its keys are void on other links, and a server's ends, which expose nothing, share a domain. Without
+// connections, the links of a listener share one endpoint, and those of a reactor's callers another.
 #pragma once
 
 #include "runtime/detail/ofi_endpoint.h"
 
 namespace claudefs::runtime::detail {
+
+// The device that reaches a listener's address. May block.
+Result<OfiPtr<fi_info>> find_ofi_route(const OfiContext& context, const std::string& address);
 
 class OfiLink final : public FabricLink {
  public:
@@ -13,6 +17,7 @@ class OfiLink final : public FabricLink {
   ~OfiLink() override;
 
   Task<Result<void>> connect(std::string address, u64 token);
+  Result<void> call(const std::string& address);  // in place of connect(), on a shared endpoint
   void accept(Result<std::shared_ptr<OfiDomain>> domain, fid_pep& listener, fi_info& request);
 
   std::string own_address() const override { return own_address_; }

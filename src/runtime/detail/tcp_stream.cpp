@@ -9,6 +9,7 @@
 
 #include "runtime/detail/iovecs.h"
 #include "runtime/io_reactor.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::runtime::detail {
 namespace {
@@ -56,7 +57,7 @@ void TcpStream::State::fire() {
 }
 
 void TcpStream::State::watch_peer() {
-  due = loop->now() + PeerPulse::kLookEvery;
+  due = next_round(loop->now(), PeerPulse::kLookEvery + kRoundsBeginEvery);  // one wakeup for many streams
   loop->arm(*this);
 }
 

@@ -115,7 +115,8 @@ TEST_P(FabricLinks, AKeyWorksUntilItsRelease) {
 TEST_P(FabricLinks, AKeyHoldsForOneLinkRangeAndDirection) {
   const Ends first = connect(), second = connect(), third = connect();
   const auto region = run(first.client->expose(sink, RemoteAccess::read)).value();
-  EXPECT_FALSE(run(second.server->read(region->remote())));
+  if (is_connected())
+    EXPECT_FALSE(run(second.server->read(region->remote())));  // else they share an endpoint
   EXPECT_FALSE(run(first.server->write(content, region->remote())));
   const auto part = run(third.client->expose(sink.slice(0, 5000), RemoteAccess::write)).value();
   EXPECT_FALSE(run(third.server->write(content.slice(0, 5001), part->remote())));
@@ -215,6 +216,32 @@ TEST_P(FabricLinks, AServerKeepsABoundedPoolForAllItsLinks) {
   EXPECT_EQ(memory.bytes, memory.max_idle_bytes + 2 * large.size());
 }
 
+TEST_P(ConnectionlessFabricLinks, ACallerNeedsOneEndpointForAllNodes) {
+  const Ends first = connect();
+  const auto other_node = std::exchange(listener, transport.fabric->listen(address).value());
+  const Ends second = connect();
+  EXPECT_EQ(first.client->own_address(), second.client->own_address());
+  run(first.client->expose(sink, RemoteAccess::write)).value().reset();
+  EXPECT_TRUE(first.client->is_closed());
+  const auto source = run(second.client->expose(content, RemoteAccess::read)).value();
+  EXPECT_TRUE(run(second.server->read(source->remote())).value() == content);
+}
+
+TEST_P(ConnectionlessFabricLinks, AbandonedRegionsHoldBoundedMemory) {
+  const Ends stays = connect();
+  const FabricMemory& memory = transport.fabric->memory;
+  for (u64 abandoned = 0; !stays.client->is_closed(); abandoned += sink.size()) {
+    ASSERT_EQ(memory.bytes, abandoned) << "a late write may still land there";
+    ASSERT_LE(abandoned, detail::OfiEndpoint::kMaxAbandonedExposedBytes);
+    const Ends lost = connect();
+    run(lost.client->expose(sink, RemoteAccess::write)).value().reset();
+  }
+  EXPECT_TRUE(eventually([&] { return memory.bytes == 0; }));
+  const Ends next = connect();
+  const auto source = run(next.client->expose(content, RemoteAccess::read)).value();
+  EXPECT_TRUE(run(next.server->read(source->remote())).value() == content);
+}
+
 TEST_P(ConnectionlessFabricLinks, ALinkTakesOneAddressOfItsCaller) {
   const Ends ends = connect();
   const std::string own = ends.client->own_address();
@@ -246,6 +273,18 @@ TEST(FabricAddresses, WithoutIpAreHexadecimal) {
   for (const std::string& wrong : {std::string(), std::string("abc"), std::string("0x"), std::string("-1"),
                                    std::string(2 * sizeof address, 'a')})
     EXPECT_FALSE(detail::parse_ofi_address(efa, wrong)) << wrong;
+}
+
+TEST(FabricCards, ReactorsTakeThemInTurn) {
+  std::array<std::string, 3> names{"cxi0", "cxi0", "cxi1"};
+  std::array<fi_domain_attr, 3> domains{};
+  std::array<fi_info, 3> list{};
+  for (std::size_t i = 0; i < list.size(); ++i) {
+    domains[i].name = names[i].data();
+    list[i] = {.next = i + 1 < list.size() ? &list[i + 1] : nullptr, .domain_attr = &domains[i]};
+  }
+  for (unsigned reactor = 0; reactor < 4; ++reactor)
+    EXPECT_EQ(&detail::nth_ofi_card(list.front(), reactor), &list[reactor % 2 * 2]);
 }
 
 // A provider with two traits that the installed ones lack: FI_MR_ENDPOINT (cxi), and no wait objects (efa).
@@ -308,7 +347,7 @@ TEST(FabricEndpoints, BindMemoryAndCloseItFirstIfTheProviderRequiresIt) {
   fi_domain_attr attributes{.mr_mode = FI_MR_ENDPOINT | FI_MR_PROV_KEY};
   fi_info info{.tx_attr = &transmit, .domain_attr = &attributes};
   const auto fabric = std::make_shared<fid_fabric>(fid_fabric{.ops = &MockOfiProvider::fabric});
-  const auto endpoint = std::make_shared<detail::OfiEndpoint>(context, false);
+  const auto endpoint = std::make_shared<detail::OfiEndpoint>(context, detail::OfiEndpoint::Users::one_link);
   ASSERT_TRUE(endpoint->open(detail::OfiDomain::open(memory, fabric, info).value(), info));
   detail::OfiDomain& domain = endpoint->domain();
   endpoint->keep_exposed(
