@@ -7,6 +7,7 @@
 
 #include "base/ids.h"
 #include "simulator/import_run.h"
+#include "simulator/restart_run.h"
 #include "simulator/scale_run.h"
 
 namespace claudefs::simtool {
@@ -50,6 +51,7 @@ struct DamageOptions {
 };
 int damage_command(const DamageOptions& options);
 
+int restarts_command(const simulator::RestartOptions& options);
 int scale_command(const simulator::ScaleOptions& options, bool json);
 int imports_command(const simulator::ImportOptions& options, bool json);
 

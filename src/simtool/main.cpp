@@ -105,6 +105,21 @@ int main(int argc, char** argv) {
   scale->add_option("--shards", scale_options.shards, "(default 256)")->check(CLI::Range(1, 1024));
   scale->add_flag("--json", scale_json, "Print the figures as JSON");
 
+  simulator::RestartOptions restart_options;
+  CLI::App* restarts = app.add_subcommand(
+      "restarts", "Restart the servers of a large cluster in turn, while many mounts work");
+  restarts->add_option("--seed", restart_options.seed, "(default 1)");
+  restarts->add_option("--servers", restart_options.servers, "(default 12)")->check(CLI::Range(3, 200));
+  restarts->add_option("--clients", restart_options.clients, "(default 24)")->check(CLI::Range(1, 10000));
+  restarts->add_option("--shards", restart_options.shards, "(default 256)")->check(CLI::Range(1, 1024));
+  restarts->add_option("--restarts", restart_options.restarts, "Restart only so many servers (default: all)");
+  restarts->add_option("--reactors", restart_options.reactors, "Of each process (default 4)")
+      ->check(CLI::Range(1, 64));
+  restarts
+      ->add_option("--pause", restart_options.pause_seconds,
+                   "Mean seconds between a client's writes (default 30)")
+      ->check(CLI::Range(1, 100));
+
   simulator::ImportOptions import_options;
   bool imports_json = false;
   CLI::App* imports = app.add_subcommand(
@@ -142,6 +157,7 @@ int main(int argc, char** argv) {
   if (crashes->parsed()) return simtool::crash_command(crash_options);
   if (damage->parsed()) return simtool::damage_command(damage_options);
   if (scale->parsed()) return simtool::scale_command(scale_options, scale_json);
+  if (restarts->parsed()) return simtool::restarts_command(restart_options);
   if (imports->parsed()) return simtool::imports_command(import_options, imports_json);
   if (list->parsed()) return simtool::list_mutants();
   if (kill->parsed()) return simtool::kill_mutants(kill_options);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <charconv>
 
+#include "sim/connections.h"
+
 namespace claudefs::sim {
 
 using namespace runtime;
@@ -122,14 +124,27 @@ Result<std::unique_ptr<Listener>> SimNetwork::listen_on(Executor& executor, cons
 }
 
 std::shared_ptr<SimConnection> SimNetwork::make_connection(Node& to, u16 port) {
+  constexpr u64 kSweepEvery = 64;
   auto made = std::make_shared<SimConnection>(node_.world(), node_, to,
                                               fmt::format("{}:{}", node_.name(), next_port()),
                                               fmt::format("{}:{}", to.name(), port));
   for (SimNetwork* side : {this, &to.simulated_network()}) {
-    std::erase_if(side->connections_, [](const auto& item) { return item.second.expired(); });
+    if (side->connection_count_ % kSweepEvery == 0)
+      std::erase_if(side->connections_, [](const auto& item) { return item.second.expired(); });
     side->connections_[++side->connection_count_] = made;
   }
   return made;
+}
+
+u64 SimNetwork::connections_with(const Node& other) const {
+  u64 count = 0;
+  for (const auto& [number, known] : connections_)
+    if (const auto connection = known.lock(); connection && connection->joins(node_, other)) ++count;
+  return count;
+}
+
+u64 connections_between(Node& one, const Node& other) {
+  return one.simulated_network().connections_with(other);
 }
 
 Task<Result<std::unique_ptr<Stream>>> SimNetwork::connect_on(Executor* executor, std::string address) {

@@ -41,6 +41,7 @@ class SimNetwork final : public runtime::Network, public runtime::Transport, pub
   bool listens(u16 port) const { return listening_.contains(port); }
   void crash();
   void reset_connections_to(const Node& other);
+  u64 connections_with(const Node& other) const;
 
  private:
   class AcceptQueue;
