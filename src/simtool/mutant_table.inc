@@ -523,6 +523,7 @@
 {"replay_ignores_conflicts", "client: a replay overwrites what others wrote"},
 {"replay_skipped", "client: pending changes are dropped with their session"},
 {"reply_overtakes_append", "client: a reply raises the size while the last page still lacks an append"},
+{"reply_shows_unreached_size", "client: fstat shows a size that the kernel may lack, so stored zeros are dropped"},
 {"retention_allows_append", "meta: a retained file can be appended to"},
 {"share_denies_nothing", "meta: share reservations deny nothing"},
 {"share_flock_ignores_nfs", "meta: flock ignores NFS locks"},

@@ -362,6 +362,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_trusts_zeroed_gap", "test_access_fuse", "Kernels/Interleavings.AnAppendAtAnOldEnd*", true},
     {"raise_outlasts_truncation", "test_access_fuse", "SharedFileTest.*", true},
     {"reply_overtakes_append", "test_access_fuse", "SharedFileTest.*", true},
+    {"reply_shows_unreached_size", "test_access_fuse", "SharedFileTest.*", true},
     {"client_trusts_append_offset", "test_access_fuse", "SharedFileTest.*", true},
     {"client_trusts_unleased_pages", "test_access_fuse", "Kernels/Interleavings.AWriteBehindTheKernelsSize*",
      true},

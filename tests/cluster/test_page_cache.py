@@ -189,9 +189,11 @@ def zeros_at_uncertain_size(mounts):
         return end_and_wait
 
     case("write", lambda fd, other: together(lambda _: os.ftruncate(fd, 100)), lambda fd: os.pwrite(fd, b"l", 0))
-    case("chmod", lambda fd, other: os.fchmod(other, 0o600), os.fstat)
+    case("chmod", lambda fd, other: os.fchmod(other, 0o600))
+    case("chown", lambda fd, other: os.fchown(other, -1, 1 if os.geteuid() == 0 else -1))
     for end in ENDS:
         case(end.__name__, then=after(end))
+        case(end.__name__ + "-first", lambda fd, other, end=end: after(end)(fd))
         case(end.__name__ + "-own", then=after(end), is_remote=False)
     check(not lost, f"stores of zeros are lost: {lost}")
 

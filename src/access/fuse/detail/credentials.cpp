@@ -149,10 +149,12 @@ Task<Result<int>> CheckedRequest::check_new_permissions(InodeId inode) {
   if (!now.acl && (now.inode.mode & for_all) == for_all) co_return 0;
   const fuse_in_header& header = request_.header;
   const std::optional<ThreadIdentity> thread = context_.callers.identity_of(header.pid);
-  if (!thread || thread->has_capabilities) co_return 0;
+  KernelInode* const known = context_.kernel.find(inode);
+  // After ESTALE Linux looks the name up again, and that reply has the new permissions.
+  if (!thread || thread->has_capabilities)
+    co_return known != nullptr && known->permissions.are_withheld() ? ESTALE : 0;
   (void)context_.callers.forget(header.pid, header.uid, header.gid);
   if (now.allows(caller_of(context_, request_), wanted)) co_return 0;
-  KernelInode* const known = context_.kernel.find(inode);
   if (known == nullptr || !known->permissions.are_in_doubt()) co_return ESTALE;
   // An ID mapping may give the caller rights that /proc does not show. Linux checks again after ESTALE, and
   // that check is right unless something has voided a reply since.

@@ -16,6 +16,24 @@ namespace {
 // Lets the read that fetched stale pages copy them first. Only the age of mapped pages depends on it.
 constexpr runtime::Duration kStalePagesLifetime = std::chrono::milliseconds(10);
 
+// True if a program would learn of a size that the kernel may lack. Linux would cut stores to a mapping off
+// at its own, and stored zeros would look like those with which it fills the last page.
+bool is_unreached(const KernelInode& row, u64 size, AttributesFor purpose) {
+  const bool is_shown =
+      purpose == AttributesFor::status || purpose == AttributesFor::read || purpose == AttributesFor::seek;
+  return is_shown && row.written && row.written->may_be_mapped && size > row.size.reached() &&
+         !CFS_MUTANT(reply_shows_unreached_size);
+}
+
+// Only a reply can lower the size or change permissions, and a notification would void it. With another size,
+// Linux invalidates the pages itself. A read must not rely on that.
+bool needs_reply(const KernelInode& row, u64 size, AttributesFor purpose, bool has_new_permissions) {
+  if (purpose == AttributesFor::change || is_unreached(row, size, purpose)) return false;
+  if (purpose == AttributesFor::read) return row.size.exceeds(size) && !row.pages.need_invalidation();
+  if (purpose == AttributesFor::seek) return row.size.exceeds(size) || !row.size.lacks(size);
+  return row.size.exceeds(size) || has_new_permissions;
+}
+
 }  // namespace
 
 // Orders the notifications about a file. Its holder may wait for locked pages.
@@ -127,29 +145,34 @@ bool KernelCache::lags(const client::Inode& current) const {
 
 Task<std::optional<client::Inode>> KernelCache::before_reply(client::Inode inode, AttributesFor purpose) {
   if (!lags(inode)) {
-    if (KernelInode* const known = find(inode.id)) known->size.on_unvoided_reply(inode.size);
+    if (KernelInode* const known = find(inode.id)) {
+      known->size.on_unvoided_reply(inode.size);
+      known->permissions.set_withheld(false);
+    }
     co_return std::nullopt;
   }
   const Pinned known(*this, inode.id);
-  // Only a reply can lower the size or change permissions, and a notification would void it. With another
-  // size, Linux invalidates the pages itself. A read must not rely on that.
-  const bool has_new_permissions =
-      known->permissions.differ_from(Ownership::of(inode)) && !CFS_MUTANT(client_voids_new_permissions);
-  bool must_apply =
-      purpose != AttributesFor::change && (has_new_permissions || known->size.exceeds(inode.size));
-  if (purpose == AttributesFor::read)
-    must_apply = known->size.exceeds(inode.size) && !known->pages.need_invalidation();
-  if (purpose == AttributesFor::seek)
-    must_apply = known->size.exceeds(inode.size) || !known->size.lacks(inode.size);
+  const bool has_new_permissions = purpose != AttributesFor::change &&
+                                   known->permissions.differ_from(Ownership::of(inode)) &&
+                                   !CFS_MUTANT(client_voids_new_permissions);
+  const bool must_apply = needs_reply(*known, inode.size, purpose, has_new_permissions);
+  known->permissions.set_withheld(has_new_permissions && !must_apply);
   if (must_apply) known->size.on_unvoided_reply(inode.size);
   // A blocked write may have locked a page. The GETATTR that must follow a lookup waits for it instead.
   if (purpose == AttributesFor::lookup && !must_apply) void_replies(inode.id);
   if (purpose == AttributesFor::lookup || (purpose == AttributesFor::seek && must_apply)) co_return inode;
   Updating updating(*this, inode.id);
   co_await updating.lock();
-  if (!must_apply) co_await update_locked(inode.id);
+  if (!must_apply) {
+    if (const auto file = client_.open_file(inode.id)) inode = file->attributes;
+    co_await update_locked(inode.id);
+  }
   const std::optional<client::OpenFileState> file = client_.open_file(inode.id);
-  co_return file ? file->attributes : inode;
+  if (!file) co_return inode;
+  // Another mount may have extended the file again meanwhile.
+  const u64 size = file->attributes.size;
+  const bool is_ahead = size > inode.size && known->size.lacks(size) && is_unreached(*known, size, purpose);
+  co_return is_ahead ? inode : file->attributes;
 }
 
 runtime::Duration KernelCache::give_attributes(const client::Inode& inode) {
@@ -290,6 +313,7 @@ Task<void> KernelCache::after_open(client::Opened opened, client::OpenFlags flag
       (void)known->pages.mark_stale(std::nullopt);
     record(inode);
   }
+  if (flags.write && flags.read && known->written) known->written->may_be_mapped = true;
   // Mappings, splice and asynchronous reads do not ask for the size. With kernel_writeback, a truncation
   // keeps the dirty pages of other handles from being written.
   const bool has_old_pages = known->is_updating || known->pages.are_older_than(file->attributes.data_version);

@@ -25,6 +25,7 @@ enum class AttributesFor : u8 {
   read,    // or an lseek that looks like one
   seek,    // through a direct descriptor
   change,  // Linux applies the reply to a change even if it has newer attributes
+  touch,   // likewise, for utimes or link, which leave the permissions alone
   lookup,  // it may hold the directory's lock
 };
 

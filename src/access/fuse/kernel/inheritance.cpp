@@ -91,6 +91,7 @@ void KernelCache::take_over(const KernelState& state) {
     const KernelState::WrittenFile* const saved = written[inode];
     if (file->writers != 0) {
       known.written = std::make_shared<WrittenFile>();
+      known.written->may_be_mapped = true;
       PageOrigins& origins = known.written->origins;
       if (options_.merges_mappings && saved == nullptr)
         origins.set(PageOrigins::kAll, PageOrigins::Kind::file);

@@ -179,8 +179,10 @@ class KernelPermissions {
     unknown,  // only a previous process has given them, if any
     applied,
     in_doubt,  // another mount has changed them, and Linux may have ignored each reply since
+    withheld,  // likewise, and the mount has itself voided those replies
   };
-  bool are_in_doubt() const { return state_ == State::in_doubt; }
+  bool are_in_doubt() const { return state_ == State::in_doubt || are_withheld(); }
+  bool are_withheld() const { return state_ == State::withheld; }
   const std::optional<Ownership>& last_given() const { return given_; }
   bool differ_from(const Ownership& ownership) const { return given_ && !given_->grants_alike(ownership); }
   // If the kernel has only just learned of a new owner, returns the thread that did. A request of another
@@ -191,6 +193,7 @@ class KernelPermissions {
 
   // `is_own`: the request has set them.
   void on_reply(const Ownership& ownership, bool is_own, u32 thread, runtime::Instant now) {
+    if (are_withheld() && !is_own) return;
     if (given_ && given_->uid != ownership.uid) {
       new_owner_until_ = now + std::chrono::seconds(2);
       new_owner_thread_ = thread;
@@ -201,6 +204,9 @@ class KernelPermissions {
   }
   void on_inode_locked() { new_owner_until_ = {}; }  // later requests are checked after this one
   void doubt() { state_ = State::in_doubt; }
+  void set_withheld(bool is_withheld) {
+    if (is_withheld || are_withheld()) state_ = is_withheld ? State::withheld : State::in_doubt;
+  }
   void confirm() {
     CFS_CHECK(are_in_doubt());
     state_ = State::applied;
@@ -223,6 +229,7 @@ struct ContentAccess {
 // Exists while the file is open for writing.
 struct WrittenFile {
   PageOrigins origins;
+  bool may_be_mapped = false;  // for stores, which needs O_RDWR
   bool is_pinning = false;
   // The last reads into pages. The kernel numbers its requests in order, but reactors may pass them on in
   // another.

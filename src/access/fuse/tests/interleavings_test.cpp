@@ -117,6 +117,11 @@ TEST_P(Interleavings, AStoreIntoTheNewPartSurvivesOlderReplies) {
            {"a1 lock store@25 store@21"}});
 }
 
+TEST_P(Interleavings, AStoredZeroSurvivesARemoteChmodAndExtension) {
+  explore({{"b open-wo", "a1 open-rw map load", "a2 open-ro"},
+           {"b chmod write@21 write@22", "a1 fstat zero-last", "a2 fstat"}});
+}
+
 TEST_P(Interleavings, AnEarlyReaderSeesRemoteWrites) {
   explore({{"a1 open-ro map", "a2 open-ro", "b open-wo"},
            {"b write@1 write@20", "a1 load lock load", "a2 read"}});
@@ -190,6 +195,10 @@ INSTANTIATE_TEST_SUITE_P(HandoverAndCrash, NextProcess, ::testing::Values("hand-
 TEST_P(NextProcess, KeepsStoresAndUndoesNoWrite) {
   for (const Linux version : {Linux::v7, Linux::v6_6})
     explore({{"b open-wo", "a1 open-rw map store@1"}, {"b write@5", "a1 store@2 writeback"}}, version);
+}
+
+TEST_P(NextProcess, KeepsAZeroThatIsStoredAfterARemoteExtension) {
+  explore({{"b open-wo", "a1 open-rw map"}, {}, {"b write@21", "a1 fstat zero-last"}});
 }
 
 TEST_P(NextProcess, RefusesARollback) {

@@ -65,6 +65,23 @@ TEST_F(PermissionsInDoubtTest, ASecondCheckWhoseReplyWasVoidedDoesNotCount) {
   EXPECT_EQ(open(), EACCES);
 }
 
+// The mount cannot repeat this caller's check, and has voided the reply by raising the size for a mapping.
+TEST_F(PermissionsInDoubtTest, NobodyPassesUntilALookupHasDeliveredWithheldPermissions) {
+  uid_ = 0;
+  ASSERT_EQ(ask(FUSE_OPEN, file_, bytes_of(fuse_open_in{.flags = O_RDWR})).error, 0);
+  uid_ = 2000;
+  has_capabilities_ = true;
+  write_remotely(file_, 0, "public");
+  chmod_remotely(file_, 0600);
+  write_remotely(file_, 6, "secret");
+  EXPECT_EQ(open(), ESTALE);
+  world_.run_for(100ms);
+  wire_.notices.clear();
+  EXPECT_EQ(ask(FUSE_LOOKUP, directory_, name("file")).as<fuse_entry_out>().attr.mode, S_IFREG | 0600u);
+  EXPECT_TRUE(wire_.notices.empty());
+  EXPECT_EQ(open(), 0);
+}
+
 TEST_F(PermissionsInDoubtTest, ThoseWhoStillHaveAccessNoticeNothing) {
   chmod_remotely(file_, 0604);
   EXPECT_EQ(open(), 0);

@@ -131,6 +131,8 @@ Task<Result<void>> Race::call(Thread* thread, std::string verb, u64 number) {
     co_await kernel.start_writeback();
   } else if (verb == "fsync" || verb == "close") {
     co_await sync(thread, verb == "close");
+  } else if (verb == "chmod") {  // past its mount's kernel
+    (void)co_await thread->mount->files().set_attributes(inode_, {.mode = 0600});
   } else if (verb == "hand-over") {
     co_await thread->mount->hand_over();
   } else if (verb == "crash") {
@@ -149,7 +151,10 @@ Task<Result<void>> Race::look(Thread* thread, std::string verb) {
   if (verb != "load" && verb != "read-async")
     thread->view = expected_.joined(thread->view, expected_.published());
   if (verb == "lock") co_return co_await kernel.lock(file).result();
-  if (verb == "fstat") co_return expected_.check_size(thread->view, co_await kernel.fstat(file));
+  if (verb == "fstat") {
+    thread->size = co_await kernel.fstat(file);
+    co_return expected_.check_size(thread->view, thread->size);
+  }
   // Linux compares only the offset of an asynchronous read with its size.
   const u64 offset = verb == "read-async" ? std::max<u64>(expected_.least_size(thread->view), 1) - 1 : 0;
   const std::string got = co_await (verb == "read"   ? kernel.read(file)
@@ -162,7 +167,8 @@ Task<Result<void>> Race::look(Thread* thread, std::string verb) {
 Task<Result<void>> Race::change(Thread* thread, std::string verb, u64 number) {
   LinuxModel& kernel = thread->mount->kernel();
   const LinuxModel::File file = *thread->file;
-  const std::string data(verb == "write-page" ? LinuxModel::kPage : 1, ++last_value_);
+  std::string data(verb == "write-page" ? LinuxModel::kPage : 1, ++last_value_);
+  if (verb == "zero-last") std::tie(verb, number, data[0]) = std::tuple("store", thread->size - 1, '\0');
   ExpectedFile::View made;
   if (verb == "store") {
     made = expected_.begin_write(number, data);

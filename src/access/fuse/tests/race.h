@@ -35,6 +35,7 @@ class Race {
     u32 id = 0;
     std::optional<LinuxModel::File> file;
     bool is_mapped = false;
+    u64 size = 0;  // from its last fstat
     ExpectedFile::View view, stores;
   };
 

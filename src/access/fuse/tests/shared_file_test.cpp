@@ -189,7 +189,29 @@ TEST_F(SharedFileTest, ThePagesOfAClosedFileGoBeforeTheNextOpenIfItHasChanged) {
   EXPECT_TRUE(has_invalidated_pages());
 }
 
+TEST_F(SharedFileTest, AWriterSeesNoSizeThatTheKernelMayLack) {
+  grow_past_kernel();
+  run(other_mount().set_attributes(InodeId{file_.node}, {.mode = 0600}));
+  EXPECT_EQ(ask(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{})).as<fuse_attr_out>().attr.size, 6u);
+  expect_size_notices();
+}
+
+TEST_F(SharedFileTest, AWriterSeesNoSizeThatIsNewerThanTheNotification) {
+  grow_past_kernel();
+  wire_.notice_takes = 1s;
+  const u64 first = post(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{}));
+  ASSERT_FALSE(answered(first, 500ms));
+  write_remotely(file_.node, 6, "end");
+  const u64 second = post(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{}));
+  ASSERT_TRUE(answered(first, 10s));
+  EXPECT_EQ(wire_.answers[first].as<fuse_attr_out>().attr.size, 6u);
+  ASSERT_TRUE(answered(second, 10s));
+  EXPECT_EQ(wire_.answers[second].as<fuse_attr_out>().attr.size, 9u);
+}
+
 TEST_F(SharedFileTest, AReplyWithNewPermissionsIsNotVoided) {
+  file_ = create("unmappable", O_WRONLY);
+  ASSERT_EQ(write(file_, 0, "one").error, 0);
   grow_past_kernel();
   run(other_mount().set_attributes(InodeId{file_.node}, {.mode = 0600}));
   world_.run_for(100ms);

@@ -85,8 +85,7 @@ Task<Result<Reply>> setattr(Context& context, Request request) {
                                co_await context.kernel.truncate(request.node(), std::move(change),
                                                                 context.rollbacks.may_be_rollback(request)));
   // Other permissions than the expected ones are another mount's change, which concurrent checks must obey.
-  const auto purpose =
-      change.mode || change.uid || change.gid ? AttributesFor::change : AttributesFor::status;
+  const auto purpose = change.mode || change.uid || change.gid ? AttributesFor::change : AttributesFor::touch;
   client::Inode inode = co_await context.fs.set_attributes(request.node(), std::move(change));
   co_return attributes_reply(context, co_await update_kernel(context, std::move(inode), purpose));
 }

@@ -114,7 +114,8 @@ Task<Result<Reply>> create(Context& context, Request request) {
   for (;;) {
     Result<client::Opened> made = co_await context.fs.create_file(node, flags).result();
     if (made)
-      co_await context.kernel.after_open(*made, {.write = flags.write, .past_cache = flags.past_cache});
+      co_await context.kernel.after_open(
+          *made, {.read = flags.read, .write = flags.write, .past_cache = flags.past_cache});
     if (!made && made.error().code == Errc::exists && (in.flags & O_EXCL) == 0) {
       // Another client made the file between the kernel's lookup and this request, so this is a plain open.
       // The kernel has not checked that, so substitute credentials must not be used for it.

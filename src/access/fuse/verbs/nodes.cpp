@@ -73,7 +73,7 @@ Task<Result<Reply>> link(Context& context, Request request) {
   const client::Inode inode =
       co_await context.fs.link(target, request.node(), request.names[0], caller, request.call());
   co_return entry_reply(context, request.node(), request.names[0],
-                        co_await update_kernel(context, inode, AttributesFor::status));
+                        co_await update_kernel(context, inode, AttributesFor::touch));
 }
 
 }  // namespace claudefs::access::fuse::verbs
