@@ -48,7 +48,6 @@ struct SessionOptions {
   // How long the kernel may trust names and attributes without a lease. With a lease, the lease decides.
   runtime::Duration entry_valid{0};
   runtime::Duration attributes_valid{0};
-  bool shared = true;  // with other clients, so locks and caches belong to the cluster
   // The kernel's own write-back cache. It is off: docs/decisions/0004-kernel-writeback-off.md.
   bool kernel_writeback = false;
   // Asked at each open. Empty: `readers`. A kernel that cannot map direct descriptors always gets `all`.

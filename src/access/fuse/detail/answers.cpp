@@ -105,8 +105,8 @@ bool opens_direct(const Context& context, u32 flags, bool is_being_written) {
   const SessionOptions& options = context.options;
   const u32 mode = flags & O_ACCMODE;
   if (options.kernel_writeback || (flags & kRunFlag) != 0) return false;
-  if (mode == O_WRONLY) return options.shared || (flags & O_APPEND) != 0;
-  if (!context.maps_direct_descriptors || !options.shared) return false;
+  if (mode == O_WRONLY) return true;
+  if (!context.maps_direct_descriptors) return false;
   const PageCache use = options.page_cache ? options.page_cache() : PageCache::readers;
   // With O_DIRECT, a cached descriptor sends the parts of a large read together.
   if (mode == O_RDONLY)

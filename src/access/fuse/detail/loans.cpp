@@ -10,8 +10,7 @@ namespace claudefs::access::fuse::detail {
 void Session::start_spreading() {
   const SessionOptions& options = context_.options;
   // Lanes know neither the node ids of passthrough nor how to check permissions.
-  lends_ = options.shared && options.kernel_checks_permissions && !options.kernel_writeback &&
-           !context_.passthrough;
+  lends_ = options.kernel_checks_permissions && !options.kernel_writeback && !context_.passthrough;
   std::shared_ptr<const LoanAccess> loans;
   if (lends_)
     loans = std::make_shared<const LoanAccess>(

@@ -198,11 +198,13 @@ TEST_F(SharedFileTest, AWriterSeesNoSizeThatTheKernelMayLack) {
 
 TEST_F(SharedFileTest, AWriterSeesNoSizeThatIsNewerThanTheNotification) {
   grow_past_kernel();
-  wire_.notice_takes = 1s;
+  wire_.notice_takes = 8s;
   const u64 first = post(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{}));
   ASSERT_FALSE(answered(first, 500ms));
+  wire_.notice_takes = {};
   write_remotely(file_.node, 6, "end");
   const u64 second = post(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{}));
+  ASSERT_FALSE(answered(first, 100ms));
   ASSERT_TRUE(answered(first, 10s));
   EXPECT_EQ(wire_.answers[first].as<fuse_attr_out>().attr.size, 6u);
   ASSERT_TRUE(answered(second, 10s));
