@@ -162,7 +162,7 @@ FULL = [
     ], needs=["build-asan"]),
     Part("tsan", "real clusters with ThreadSanitizer", [
         'tests/cluster/with-tsan --strict "$@" consistency --steps calm,shrinking,followed_log,protocols,faults',
-        'tests/cluster/with-tsan --strict "$@" parallel concurrency failover',
+        'tests/cluster/with-tsan --strict "$@" parallel concurrency failover several_disks',
         # These steps send SIGSEGV themselves.
         'TSAN_OPTIONS=handle_segv=0 tests/cluster/with-tsan --strict "$@" survival'
         " --steps open_state,shared_file,four_reactors,consistency,lifecycle",
