@@ -5,6 +5,7 @@ Each function takes the executable, runs a playground of its own, and returns fi
 import contextlib
 import os
 import re
+import statistics
 import time
 from collections import Counter
 from collections.abc import Iterator
@@ -16,8 +17,9 @@ from on_playground import in_scratch, lib
 
 NODE_REACTORS = 33
 MOUNT_REACTORS = 16
-SETTLE_SECONDS = 8  # shards become quiescent
-WINDOW_SECONDS = 10
+START_SECONDS = 40  # a new leader checks its table at once, and again after 30 s
+SETTLE_SECONDS = 5  # shards become quiescent
+WINDOWS, WINDOW_SECONDS = 7, 2
 IDLE_SECONDS = 130  # an idle connection closes or frees its buffers within two minutes
 Rows = dict[str, float]
 
@@ -44,12 +46,15 @@ def used_by_node(pg: lib.Playground) -> Counter[str]:
 
 
 def idle_rates(pg: lib.Playground) -> Rows:
-    """Of one node, for a second."""
+    """Of one node, for a second. The median window leaves out background work."""
     time.sleep(SETTLE_SECONDS)
-    before, began = used_by_node(pg), time.monotonic()
-    time.sleep(WINDOW_SECONDS)
-    after, seconds = used_by_node(pg), time.monotonic() - began
-    return {name: (after[name] - before[name]) / seconds / pg.nodes for name in after}
+    windows = []
+    for _ in range(WINDOWS):
+        before, began = used_by_node(pg), time.monotonic()
+        time.sleep(WINDOW_SECONDS)
+        after, seconds = used_by_node(pg), time.monotonic() - began
+        windows.append({name: (after[name] - before[name]) / seconds / pg.nodes for name in after})
+    return {name: statistics.median(window[name] for window in windows) for name in windows[0]}
 
 
 def anonymous_kib(pg: lib.Playground) -> float:
@@ -62,6 +67,7 @@ def keep_alives(executable: str, mounts: int = 32) -> Rows:
     """What an idle mount adds to a node. In a cluster of three, every node hears every keep-alive."""
     def measure(work: str) -> dict[str, Rows]:
         pg = start_cluster(work, executable, nodes=3)
+        time.sleep(START_SECONDS)
         alone, memory = idle_rates(pg), anonymous_kib(pg)
         for number in range(mounts):
             os.stat(pg.mount_again(f"idle{number}", options="reactors=1"))

@@ -177,6 +177,7 @@ FULL = [
         f"{SIM} probes",
         f"{SIM} scale --servers 30 --clients 100",
         f"{SIM} imports --clients 100",
+        f"{SIM} restarts --servers 30 --clients 200 --restarts 10",
     ], needs=["build-tests"]),
     Part("crashes", "more power cuts and damage in the simulator, from fixed seeds", power_cuts("2"),
          needs=["build-tests"]),

@@ -16,8 +16,10 @@ struct Renewals : ::testing::Test {
   static constexpr ShardId kShard{2};
   static constexpr unsigned kReactor = net::reactor_of(net::partition_of(kShard), 4);
 
+  // With a standing in every shard, the main reactor has no other reason to ask that of kShard.
   void SetUp() override {
-    ASSERT_TRUE(rig.call(kShard, meta::AttachSession{session}));
+    for (ShardId shard{}; shard.value < rig.cluster.options().shards; ++shard.value)
+      ASSERT_TRUE(rig.call(shard, meta::AttachSession{session}));
     leader = find_leader();
     (void)keep_alive();
     ASSERT_TRUE(renews(keep_alive()));
@@ -132,7 +134,7 @@ TEST_F(Renewals, the_next_keep_alive_tells_of_a_new_quota) {
   ASSERT_TRUE(rig.call(meta::home_of(set.subject, rig.cluster.options().shards), set));
   const meta::RoutedKeepAliveReply reply = keep_alive();
   ASSERT_TRUE(renews(reply));
-  EXPECT_NE(reply.shards.front().limited, meta::Hlc{});
+  for (const meta::KeepAliveReply::Shard& shard : reply.shards) EXPECT_NE(shard.limited, meta::Hlc{});
 }
 
 }  // namespace
