@@ -22,6 +22,7 @@ constexpr Duration kPatience = 1s;
 // Long enough for one lost packet. To wait longer would delay calls to a host that has come back meanwhile.
 constexpr Duration kDialLimit = 2s;
 constexpr Duration kIdleLimit = 60s;
+constexpr Duration kAvoidForwarderFor = 5s;  // until the connection to a blocked reactor has ended
 // A transfer may be waiting, and the main address will do.
 constexpr Duration kExtraDialLimit = 300ms;
 // A handshake costs about as much CPU time as forwarding so many requests.
@@ -79,6 +80,7 @@ std::shared_ptr<Connection> Peer::any_open() const {
 
 // The main reactor comes last, because it also writes the log.
 std::shared_ptr<Connection> Peer::any_for_calls() const {
+  if (executor_.now() < main_forwards_until_ && is_usable(by_reactor_[0])) return by_reactor_[0];
   const auto open = std::find_if(by_reactor_.rbegin(), by_reactor_.rend(), is_usable);
   return open == by_reactor_.rend() ? nullptr : *open;
 }
@@ -126,6 +128,7 @@ Task<Result<Reply>> Peer::call_until(std::shared_ptr<Peer> self, Destination to,
                             .result();
   // The reactor that forwards may be blocked.
   const bool timed_out = !reply && reply.error().code == Errc::timed_out;
+  if (is_detour && timed_out) self->main_forwards_until_ = self->executor_.now() + kAvoidForwarderFor;
   if (is_detour) self->note_detour(*to, timed_out ? kDetoursPerHandshake : 1);
   co_return reply;
 }
@@ -261,6 +264,7 @@ bool Peer::is_worth_keeping(const Attempt& idle) {
   const bool is_to_main = !idle.how.bulk && idle.reactor == 0;
   if (is_on_main && is_to_main) return true;
   if (context_->self.node != NodeId{}) return false;
+  if (idle.tls != context_->tls.value_or(nullptr)) return false;  // its certificate will expire
   const ConnectionPlan& plan = context_->current_plan();
   if (idle.how.bulk)
     return !context_->book->has_better(address_, idle.address, executor_.now()) &&
@@ -346,6 +350,7 @@ Task<Result<void>> Peer::dial_with(Attempt* attempt, std::string address, bool t
   attempt->connection = std::make_shared<Connection>(context_, std::move(stream), Side::client, *handlers_);
   attempt->how.expected = expected_;
   attempt->how.tls = tls;
+  attempt->tls = context_->tls.value_or(nullptr);
   co_await attempt->connection->open(attempt->how);
   // expect() may have been called meanwhile.
   if (const NodeId found = attempt->connection->peer();

@@ -61,6 +61,7 @@ class Peer final : public std::enable_shared_from_this<Peer> {
     bool has_failed = false;
     unsigned reactor = 0;                 // that it has reached
     NodeBook::Address address = nullptr;  // of a bulk connection to a node that has several
+    std::shared_ptr<const TlsSettings> tls = nullptr;
   };
   // Makes one attempt at a time, so a node that is down gets no more from a client with many connections.
   struct Dialler {
@@ -103,6 +104,7 @@ class Peer final : public std::enable_shared_from_this<Peer> {
   unsigned small_turn_ = 0;  // a reactor
   // The reactor that most calls lately had to reach by a detour, and by how many it leads the others.
   unsigned favourite_ = 0, favourite_lead_ = 0;
+  runtime::Instant main_forwards_until_{};  // because a detour has timed out
   unsigned losses_ = 0;
   Dialler for_calls_, for_transfers_;
   runtime::Condition dialled_;  // notified when an attempt to connect has ended, whether it succeeded or not

@@ -150,9 +150,12 @@ Task<Result<int>> CheckedRequest::check_new_permissions(InodeId inode) {
   const fuse_in_header& header = request_.header;
   const std::optional<ThreadIdentity> thread = context_.callers.identity_of(header.pid);
   KernelInode* const known = context_.kernel.find(inode);
-  // After ESTALE Linux looks the name up again, and that reply has the new permissions.
-  if (!thread || thread->has_capabilities)
-    co_return known != nullptr && known->permissions.are_withheld() ? ESTALE : 0;
+  if (!thread || thread->has_capabilities) {
+    // After ESTALE Linux looks the name up again, and that reply has the new permissions. It repeats no call
+    // on a descriptor, so those whose IDs suffice must pass.
+    const bool is_unchecked = known != nullptr && known->permissions.are_withheld();
+    co_return is_unchecked && !now.allows(caller_of(context_, request_), wanted) ? ESTALE : 0;
+  }
   (void)context_.callers.forget(header.pid, header.uid, header.gid);
   if (now.allows(caller_of(context_, request_), wanted)) co_return 0;
   if (known == nullptr || !known->permissions.are_in_doubt()) co_return ESTALE;

@@ -75,6 +75,9 @@ TEST_F(PermissionsInDoubtTest, NobodyPassesUntilALookupHasDeliveredWithheldPermi
   chmod_remotely(file_, 0600);
   write_remotely(file_, 6, "secret");
   EXPECT_EQ(open(), ESTALE);
+  uid_ = 0;
+  EXPECT_EQ(open(), 0) << "except for one whose IDs suffice";
+  uid_ = 2000;
   world_.run_for(100ms);
   wire_.notices.clear();
   EXPECT_EQ(ask(FUSE_LOOKUP, directory_, name("file")).as<fuse_entry_out>().attr.mode, S_IFREG | 0600u);
