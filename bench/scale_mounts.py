@@ -63,10 +63,10 @@ def anonymous_kib(pg: lib.Playground) -> float:
     return sum(int(re.findall(r"RssAnon:\s*(\d+)", page)[0]) for page in pages) / len(pages)
 
 
-def keep_alives(executable: str, mounts: int = 32) -> Rows:
-    """What an idle mount adds to a node. In a cluster of three, every node hears every keep-alive."""
+def keep_alives(executable: str, mounts: int = 32, nodes: int = 3) -> Rows:
+    """What an idle mount adds to a node. In a cluster of up to three, every node hears every keep-alive."""
     def measure(work: str) -> dict[str, Rows]:
-        pg = start_cluster(work, executable, nodes=3)
+        pg = start_cluster(work, executable, nodes)
         time.sleep(START_SECONDS)
         alone, memory = idle_rates(pg), anonymous_kib(pg)
         for number in range(mounts):
