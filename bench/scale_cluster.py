@@ -60,15 +60,16 @@ class Cluster:
 
     def wait_healthy(self) -> None:
         def is_healthy() -> bool:
-            return bool(json.loads(self.run("status", "--cluster", self.file, "--json"))["cluster"]["state"] == "healthy")
+            status = json.loads(self.run("status", "--cluster", self.file, "--json"))
+            return bool(status["cluster"]["state"] == "healthy")
         lib.wait_for(is_healthy, 600, "a healthy cluster", 1)
 
     def mount(self) -> str:
         """Returns a directory on a new mount. It is not the root, whose shard is the main reactor's."""
         path = f"{self.work}/mount-{len(self.mounts)}"
         os.mkdir(path)
-        self.run("mount", f"127.0.0.1:{self.ports[1]}", path, "--cluster", self.file, "--no-trash", "-o", "dirty=256MiB",
-                 "--log-file", f"{path}.log")
+        self.run("mount", f"127.0.0.1:{self.ports[1]}", path, "--cluster", self.file, "--no-trash",
+                 "-o", "dirty=256MiB", "--log-file", f"{path}.log")
         self.mounts.append(path)
         os.makedirs(f"{path}/job", exist_ok=True)
         return f"{path}/job"

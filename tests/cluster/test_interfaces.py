@@ -1,4 +1,4 @@
-"""A node with several addresses and RDMA interfaces gets strips on all of them, and starts although it cannot have one."""
+"""A node with several addresses and RDMA interfaces gets strips on all of them, and starts even if one is missing."""
 import os
 import socket
 from pathlib import Path
