@@ -24,10 +24,10 @@ IDLE_SECONDS = 130  # an idle connection closes or frees its buffers within two 
 Rows = dict[str, float]
 
 
-def start_cluster(work: str, executable: str, nodes: int) -> lib.Playground:
+def start_cluster(work: str, executable: str, nodes: int, reactors: int = NODE_REACTORS) -> lib.Playground:
     os.environ["CLAUDEFS_BIN"] = os.path.abspath(executable)
     pg = lib.Playground(work, nodes=nodes, mount=False, size="4GiB")
-    pg.variables |= {"CLAUDEFS_REACTORS": str(NODE_REACTORS), "CLAUDEFS_PLAYGROUND_SHARDS": "256"}
+    pg.variables |= {"CLAUDEFS_REACTORS": str(reactors), "CLAUDEFS_PLAYGROUND_SHARDS": "256"}
     pg.up().wait_level()
     return pg
 
@@ -118,7 +118,7 @@ def large_mount(pg: lib.Playground, name: str) -> Iterator[tuple[str, int]]:
 def connections(executable: str, mebibytes: int = 48, small_files: int = 100) -> Rows:
     """The connections of a busy mount to each of 12 nodes, and the handshakes of a checkpoint after idle minutes."""
     def measure(work: str) -> dict[str, Rows]:
-        pg = start_cluster(work, executable, nodes=12)
+        pg = start_cluster(work, executable, nodes=12, reactors=8)  # two cores cannot start more
         content = os.urandom(mebibytes * streams.BLOCK)
         with large_mount(pg, "writer") as (where, _):
             for number in range(4):

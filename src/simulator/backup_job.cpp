@@ -5,6 +5,8 @@
 #include <fmt/format.h>
 
 #include "data/data_keys.h"
+#include "data/messages.h"
+#include "data/operations.h"
 #include "meta/names.h"
 #include "meta/tier_policy.h"
 #include "node/metadata_restore.h"
@@ -67,6 +69,31 @@ Task<Result<void>> expect_file_to_begin(client::FileSystem* files, std::string p
   if (!read) co_return fail(read.error());
   if (Buffer::join(read->pieces).text() != content) co_return fail(Errc::corrupt, "it has other content");
   co_return Result<void>();
+}
+
+// Reads follow an extent's hint first. So they can also succeed by a dead copy of a chunk, which was uploaded
+// only because of its neighbours, and which goes with them.
+Task<Result<bool>> is_stored_where_indexed(client::ClusterMount* mount, std::string path) {
+  if (path.starts_with(".snapshots/")) co_return true;  // GetExtents does not take its inode ID
+  cluster::Router& router = mount->router();
+  const client::Inode inode = co_await mount->files().resolve(std::move(path));
+  const meta::GetExtentsReply map =
+      co_await router.call(inode.id.shard(), meta::GetExtents{inode.id, 0, kSharedFileBytes});
+  for (const meta::Extent& extent : map.extents) {
+    const auto* const chunk = std::get_if<meta::ChunkRef>(&extent.content);
+    if (chunk == nullptr) continue;
+    data::FindChunks find{std::vector(1, chunk->hash)};
+    const data::ChunkPlaces found =
+        co_await router.call(meta::shard_of_chunk(chunk->hash, router.shard_count()), std::move(find));
+    const data::ChunkPlace& place = found.places.front();
+    if (!place.found || place.location.segment == chunk->hint.segment) continue;
+    const data::StoredRead read{place.location.segment, place.location.offset, place.location.length};
+    const auto bytes =
+        co_await net::call(mount->rpc(), router.map().nodes.front().address, read, std::chrono::minutes(1))
+            .result();
+    if (!bytes && bytes.error().code == Errc::stale) co_return false;
+  }
+  co_return true;
 }
 
 // As `claudefs tier open` does it: objects that the backup has not waited for do not count.
@@ -281,7 +308,8 @@ Task<Result<void>> BackupJob::compare(Cluster* restored, ExtraMachine* reader, m
       std::string content = shared_content(file.content, file.variant);
       content.resize(kSharedFileBytes >> (std::ranges::upper_bound(file.halved, at) - file.halved.begin()));
       const Result<void> read = co_await expect_file_to_begin(&files, file.path, std::move(content)).result();
-      if (read) file.in_backup = std::min(file.in_backup, at);
+      if (read && at < file.in_backup && co_await is_stored_where_indexed(&*reader->mount, file.path))
+        file.in_backup = at;
       if (!read && (promises_all || file.in_backup < at))
         co_return fail(Errc::corrupt,
                        fmt::format("{}/{}, {}: {}", volume, file.path,
