@@ -22,7 +22,9 @@ constexpr runtime::Duration kReclaimAgain = 500ms;
 constexpr runtime::Duration kSessionOver = meta::kSessionSilent + 2s;
 constexpr runtime::Duration kMetForgotten = 1min;
 
-enum class Asks : u8 { once, locally, waits, reclaims };
+// A local waiter asks `locally_again`, and so for no slice: in that line it could not follow a recall to the
+// leader's queue, and would lose its place.
+enum class Asks : u8 { once, locally, locally_again, waits, reclaims };
 
 // Returns the locks that are in the way. If there are none, the lock is held now.
 Task<Result<meta::QueuedLockReply>> try_lock(State& state, HandleId handle, Lock lock, Asks asks) {
@@ -51,7 +53,7 @@ Task<Result<meta::QueuedLockReply>> try_lock(State& state, HandleId handle, Lock
   note_lock_owner(handle, *found, lock.owner, lock.flock);
   state.recorder.handle_changed(handle);
   const StoreAgain checked{.precondition = state.files.may_change(handle),
-                           .only_local = asks == Asks::locally};
+                           .only_local = asks == Asks::locally || asks == Asks::locally_again};
   ++file->locks.requested;
   Result<meta::QueuedLockReply> tried =
       co_await state.session.command(file->id().shard(), std::move(set), false, checked).result();
@@ -111,8 +113,8 @@ Task<Result<std::optional<LockOutcome>>> wait_locally(State& state, HandleId han
     const bool is_first = !waiters.is_behind(lock, *place) || has_local_lock(state, file->id(), lock.owner);
     if (is_first) {
       if (waiters.must_go_to_leader() || (deadline && state.env.now() >= *deadline)) co_return std::nullopt;
-      const Result<meta::QueuedLockReply> local =
-          co_await try_lock(state, handle, lock, Asks::locally).result();
+      const Asks asks = *place == nullptr ? Asks::locally : Asks::locally_again;
+      const Result<meta::QueuedLockReply> local = co_await try_lock(state, handle, lock, asks).result();
       if (!local && local.error().code != Errc::locked) co_return fail(local.error());
       if (!local) co_return std::nullopt;
       if (local->in_the_way.empty()) co_return LockOutcome::held;
