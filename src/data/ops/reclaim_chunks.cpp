@@ -29,6 +29,7 @@ bool may_go(const ChunkRecord& record, Hlc safe, Hlc before, Hlc now) {
 
 Result<ReclaimChunksReply> apply_reclaim_chunks(meta::ApplyContext& context, const ReclaimChunks& op) {
   ReclaimChunksReply reply;
+  if (predates_restore(context, op.safe)) return reply;
   const Hlc now = context.hlc();
   const Hlc before = unreferenced_before(context, op.safe);
   std::vector<ZeroEntry> old;

@@ -353,6 +353,40 @@ TEST(Background, ASafePointFromBeforeARestoreFreesNothing) {
   EXPECT_EQ(rig.shards.segment(stored->chunks[0].ref.hint.segment).state, SegmentState::sealed);
 }
 
+// The commands are refused during the restore, so the router repeats them after it.
+TEST(Background, CommandsFromBeforeTheEndOfARestoreFreeNothing) {
+  Rig rig(3);
+  const Result<StoredChunks> unreferenced = rig.wait(rig.io->store(noises(10, 90'000, 1)));
+  ASSERT_TRUE(unreferenced);
+  const StoredChunks deleted = rig.store(noises(10, 90'000, 100));
+  rig.refer(deleted, -1);
+  std::vector<decltype(MiniShard::rows)> backup;
+  rig.world.run_for(2s);
+  for (u16 i = 0; i < rig.shards.count(); ++i) backup.push_back(rig.shards.shard(ShardId{i}).rows);
+  rig.world.run_for(15min);
+  const Hlc safe = hlc_of(rig.env.wall_now());
+  const SegmentId segment = unreferenced->chunks[0].ref.hint.segment;
+  for (u16 i = 0; i < rig.shards.count(); ++i) {
+    MiniShard& shard = rig.shards.shard(ShardId{i});
+    const auto apply = [&]<class Op>(const Op& op) {
+      const Result<Buffer> reply = (*all_commands().find_command(Op::kKind))(shard, wire::encode(op));
+      return wire::decode<typename Op::Reply>(reply.value()).value();
+    };
+    shard.set_hlc(later(safe, 1s));
+    shard.rows.clear();
+    apply(meta::BeginRestore());
+    shard.rows.merge(backup[i]);
+    apply(meta::EndRestore());
+    RemoveSegments remove;
+    remove.safe = safe;
+    remove.segments = {segment};
+    EXPECT_TRUE(apply(remove).records.empty());
+    ReclaimChunks reclaim;
+    reclaim.safe = safe;
+    EXPECT_EQ(apply(reclaim).reclaimed, 0u);
+  }
+}
+
 // Small files are mostly one new chunk each, so a proposal for each chunk would show in their speed.
 TEST(Pins, OnlyChunksThatAreThereTakeAProposal) {
   Rig rig(3);

@@ -12,6 +12,7 @@
 #include "data/detail/tier/required.h"
 #include "meta/level.h"
 #include "meta/operations.h"
+#include "meta/outbox_status.h"
 
 namespace claudefs::data {
 
@@ -176,8 +177,12 @@ static bool is_closed_to_commits(const SegmentRecord& record, Hlc safe) {
          (safe > later(record.granted, kGrantUse) || CFS_MUTANT(data_outage_ignores_grants));
 }
 
+bool predates_restore(const meta::ReadContext& context, Hlc safe) {
+  return safe < meta::restored_at(context) && !CFS_MUTANT(data_safe_point_outlives_restore);
+}
+
 bool removable(const meta::ReadContext& context, const SegmentRecord& record, Hlc safe, Hlc now) {
-  if (!is_empty(record)) return false;
+  if (!is_empty(record) || predates_restore(context, safe)) return false;
   if (is_closed_to_commits(record, safe) && now > later(record.changed, kOutageGrace) &&
       meta::level_of(context) >= kOutageReclaimLevel)
     return true;

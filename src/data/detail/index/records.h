@@ -276,6 +276,8 @@ struct RemoveSegments {  // command of the leader's reclaim task
 // them. Either all such commits have come (the chunks of a store() go into one commit), or the promise of
 // that place has run out.
 bool settled(const SegmentRecord& record, Hlc safe);
+// Such a safe point says nothing about the restored messages. Commands check this, since they may be retried.
+bool predates_restore(const meta::ReadContext& context, Hlc safe);
 // True if a sealed or abandoned segment may go, by what its record says.
 bool removable(const meta::ReadContext& context, const SegmentRecord& record, Hlc safe, Hlc now);
 

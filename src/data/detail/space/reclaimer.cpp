@@ -111,7 +111,7 @@ bool Reclaimer::has_old_chunks(ShardId shard) const {
 
 // Returns false if nothing could go yet.
 Task<bool> Reclaimer::reclaim_chunks(ShardId shard) {
-  const std::optional<Hlc> safe = co_await fetch(shard, {.of_two_messages = false});
+  const std::optional<Hlc> safe = co_await fetch({.of_two_messages = false});
   if (!safe) co_return false;
   for (int batch = 0; batch < kBatchesARound; ++batch) {
     ReclaimChunks op;
@@ -157,7 +157,7 @@ Task<void> Reclaimer::remove_segments(ShardId shard, RateMeter& rate) {
     co_await background_.warm(shard,
                               meta::reads_by(read_dead_segments, background_.wall(), background_.wall()));
     if (removable_of(shard, background_.wall()).empty()) co_return;
-    const std::optional<Hlc> safe = co_await fetch(shard, {.of_two_messages = true});
+    const std::optional<Hlc> safe = co_await fetch({.of_two_messages = true});
     if (!safe) co_return;
     co_await background_.cold.load_backup(&background_, shard);
     co_await background_.warm(shard, meta::reads_by(read_dead_segments, *safe, background_.wall()));
@@ -195,17 +195,10 @@ Task<void> Reclaimer::prepare_for_outage(ShardId shard) {
   }
 }
 
-Task<std::optional<Hlc>> Reclaimer::fetch(ShardId shard, FindSafePoint request) {
+Task<std::optional<Hlc>> Reclaimer::fetch(FindSafePoint request) {
   CachedSafePoint& cache = request.of_two_messages ? fetched_of_two_ : fetched_;
   const std::optional<Hlc> safe = co_await cache.get([this, request] { return ask_leader(request); });
-  const std::optional<Hlc> best = std::max(safe, proved_);
-  meta::ShardMachine::Reads reads = [](const meta::ReadContext& state) { (void)meta::restored_at(state); };
-  co_await background_.warm(shard, std::move(reads));
-  const meta::ReadContext* const state = background_.state(shard);
-  if (state == nullptr) co_return std::nullopt;
-  const bool predates_restore =
-      best < meta::restored_at(*state) && !CFS_MUTANT(data_safe_point_outlives_restore);
-  co_return predates_restore ? std::nullopt : best;
+  co_return std::max(safe, proved_);
 }
 
 Task<std::optional<Hlc>> Reclaimer::ask_leader(FindSafePoint request) {

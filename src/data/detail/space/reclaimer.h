@@ -72,7 +72,7 @@ class Reclaimer {
   runtime::Task<bool> reclaim_chunks(ShardId shard);
   std::vector<SegmentId> removable_of(ShardId shard, Hlc safe) const;
   runtime::Task<void> remove_segments(ShardId shard, RateMeter& rate);
-  runtime::Task<std::optional<Hlc>> fetch(ShardId shard, FindSafePoint request);
+  runtime::Task<std::optional<Hlc>> fetch(FindSafePoint request);
   runtime::Task<std::optional<Hlc>> ask_leader(FindSafePoint request);
   runtime::Task<void> prepare_for_outage(ShardId shard);
   runtime::Task<std::optional<Hlc>> prove_two_messages();
