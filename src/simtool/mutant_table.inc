@@ -45,6 +45,7 @@
 {"client_forgets_failed_write_back", "client: bytes whose write-back failed are forgotten and fsync succeeds"},
 {"client_forgets_trashed_bytes", "client: what was not written yet when a file went to the trash is dropped at its close"},
 {"client_fragment_keeps_old_rights", "client: after its own chmod it judges by a fragment's old mode"},
+{"client_fragments_contended_pages", "client: a writeback of many runs gives up on a contended write lease"},
 {"client_fsync_returns_early", "client: fsync and flush return before the bytes are written back"},
 {"client_fsync_without_steps", "client: fsync returns before the changes of names are durable"},
 {"client_gives_old_name", "client: the kernel keeps a name from an answer that has waited"},

@@ -1,5 +1,7 @@
 // Goal: the writeback of a cache's pages changes only the bytes that the cache has changed, in few commits.
 // Method: pages that are written back by hand on one client, while another changes the file.
+#include <deque>
+
 #include "base/tests/noise.h"
 #include "client/detail/write/merge.h"
 #include "client/tests/leases_fixture.h"
@@ -114,6 +116,32 @@ TEST_F(CacheAccessTest, many_runs_are_merged_into_few_commits_and_extents) {
   EXPECT_LE(extents(0, kSize).size(), 2u);
   mapped[1] = 'b';
   EXPECT_EQ(read(b, there), mapped);
+}
+
+TEST_F(CacheAccessTest, writers_that_contend_for_the_lease_do_not_fragment_the_file) {
+  constexpr u64 kWriters = 8, kRounds = 8;
+  const auto write_page = [](FileSystem* fs, CachedWrite page, u64* done) -> Task<void> {
+    for (u64 round = 0; round < kRounds; ++round) {
+      EXPECT_TRUE(co_await fs->caching().write_back(page).result());
+      EXPECT_TRUE(co_await fs->fsync(page.handle).result());
+    }
+    ++*done;
+  };
+  const std::string mapped = with_stores(64, kWriters * kPage);
+  std::vector<std::pair<SharedCluster::Client*, CachedWrite>> writers;
+  for (u64 i = 0; i < kWriters; ++i) {
+    SharedCluster::Client& client = cluster.add_client(fmt::format("writer{}", i));
+    client.chunks->chunks_of = a.chunks.get();
+    writers.emplace_back(&client, page_of(mapped, i * kPage)).second.handle =
+        open(client, file.inode.id, writing());
+  }
+  std::deque<runtime::Scope> scopes;
+  u64 done = 0;
+  for (const auto& [client, page] : writers)
+    scopes.emplace_back(client->node.executor()).spawn(write_page(client->fs.get(), page, &done));
+  ASSERT_TRUE(cluster.world.run_until([&] { return done == kWriters; }, 1min));
+  EXPECT_EQ(read(a, file.handle), mapped);
+  EXPECT_LE(extents(0, kSize).size(), kWriters + 1);
 }
 
 TEST_F(CacheAccessTest, a_merge_keeps_the_bytes_that_are_buffered_here) {

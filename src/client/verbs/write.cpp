@@ -12,6 +12,7 @@ namespace {
 
 // A write-back with more runs than this would fragment the file, so it waits for the write lease.
 constexpr std::size_t kMaxUnmergedRuns = 8;
+constexpr runtime::Duration kMaxWaitForMerge = std::chrono::seconds(1);
 
 struct Turn {
   LeaseCache::Use use;
@@ -212,6 +213,14 @@ Task<Result<bool>> CacheAccess::write_back(CachedWrite write) {
 
   Turn turn;
   std::optional<Buffer> merged;
+  const bool needs_merge = runs.size() > kMaxUnmergedRuns && !CFS_MUTANT(client_fragments_contended_pages);
+  const runtime::Instant give_up = state.common.env.now() + kMaxWaitForMerge;
+  // A shard grants no lease while other writers wait for the file, and only a read lease if its device is
+  // full.
+  const auto has_lost_race = [&] {
+    return needs_merge && !turn.use.is_held() && state.leases.granted(file->id()) == LeaseMode::none &&
+           state.common.env.now() < give_up;
+  };
   do {
     turn = co_await (write.base ? take_turn_with_size : take_turn)(&state, file, needs);
     merged.reset();
@@ -219,7 +228,7 @@ Task<Result<bool>> CacheAccess::write_back(CachedWrite write) {
     // If the file cannot be read, the runs will do.
     if (write.base && !is_all_changed && turn.may_buffer && state.session.may_buffer())
       if (Result<Buffer> done = co_await merge_into_file(state, file, &write).result()) merged = *done;
-  } while (turn.use.has_ended());
+  } while (turn.use.has_ended() || has_lost_race());
   if (state.files.divert_stale_pages(*file, write.offset, write.data)) co_return true;
   if (write.is_current && (!turn.may_buffer || !write.is_current())) co_return false;
   if (is_mapped) crop_to_file(write, state.files.visible(*file).size);
