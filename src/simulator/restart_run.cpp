@@ -89,6 +89,7 @@ class RestartRun {
 
   Result<void> restart(Server& server) {
     const NodeId id = server.node->options().self;
+    server.started.reset();  // its parts end one after another, so no oracle may look at them
     if (!sim::run(world_, *server.machine, server.node->stop(), kRestartLimit))
       return fail(Errc::timed_out, fmt::format("server {} does not stop", id));
     cluster_.restart_server(server);
