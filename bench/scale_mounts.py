@@ -5,7 +5,6 @@ Each function takes the executable, runs a playground of its own, and returns fi
 import contextlib
 import os
 import re
-import statistics
 import time
 from collections import Counter
 from collections.abc import Iterator
@@ -19,7 +18,7 @@ NODE_REACTORS = 33
 MOUNT_REACTORS = 16
 START_SECONDS = 40  # a new leader checks its table at once, and again after 30 s
 SETTLE_SECONDS = 5  # shards become quiescent
-WINDOWS, WINDOW_SECONDS = 7, 2
+WINDOW_SECONDS = 120  # whole periods of the background tasks, whose bursts exceed the work for the mounts
 IDLE_SECONDS = 130  # an idle connection closes or frees its buffers within two minutes
 Rows = dict[str, float]
 
@@ -46,15 +45,12 @@ def used_by_node(pg: lib.Playground) -> Counter[str]:
 
 
 def idle_rates(pg: lib.Playground) -> Rows:
-    """Of one node, for a second. The median window leaves out background work."""
+    """Of one node, for a second."""
     time.sleep(SETTLE_SECONDS)
-    windows = []
-    for _ in range(WINDOWS):
-        before, began = used_by_node(pg), time.monotonic()
-        time.sleep(WINDOW_SECONDS)
-        after, seconds = used_by_node(pg), time.monotonic() - began
-        windows.append({name: (after[name] - before[name]) / seconds / pg.nodes for name in after})
-    return {name: statistics.median(window[name] for window in windows) for name in windows[0]}
+    before, began = used_by_node(pg), time.monotonic()
+    time.sleep(WINDOW_SECONDS)
+    after, seconds = used_by_node(pg), time.monotonic() - began
+    return {name: (after[name] - before[name]) / seconds / pg.nodes for name in after}
 
 
 def anonymous_kib(pg: lib.Playground) -> float:

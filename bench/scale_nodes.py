@@ -63,7 +63,7 @@ def new_drive(work: str) -> Figures:
 
 
 def restart(work: str) -> Figures:
-    """All rows that the restarted node reads in its first 45 s."""
+    """The rows that the restarted node reads in its first 45 s, less those of the 45 s before it stopped."""
     cluster, files, figures = Cluster(work, nodes=3, drives=24, shards=16), 0, {}
     job = cluster.mount()
     for strips in (1000, 10000):
@@ -73,13 +73,16 @@ def restart(work: str) -> Figures:
                 os.fsync(file.fileno())
         files = strips
         time.sleep(15)
+        before = cluster.metrics(1)[ROWS]
+        time.sleep(45)
+        idle = cluster.metrics(1)[ROWS] - before
         cluster.stop(1)
         began = time.monotonic()
         cluster.start(1)
         cluster.wait_healthy()
         figures[f"s until healthy, {strips:,} strips"] = time.monotonic() - began
         time.sleep(max(0, began + 45 - time.monotonic()))
-        figures[f"rows read at a restart, {strips:,} strips"] = cluster.metrics(1)[ROWS]
+        figures[f"rows read at a restart, {strips:,} strips"] = cluster.metrics(1)[ROWS] - idle
     return figures
 
 

@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "meta/detail/allowance.h"
+#include "meta/detail/expiry.h"
 #include "meta/detail/file_locks.h"
 #include "meta/detail/records.h"
 #include "meta/detail/suspension.h"
@@ -152,6 +153,33 @@ Result<Nothing> apply_free_left_locks(ApplyContext& context, const FreeLeftLocks
 }
 
 Result<PurgeReply> apply_expire(ApplyContext& context, const Expire& op) {
+  std::vector<std::string> gone = find_expired(context, op);
+  const std::string sessions = key_of_table(Table::session);
+  const bool more = gone.size() >= op.records_max;
+  for (std::string& key : gone) {
+    if (key.starts_with(sessions)) end_suspension(context, SessionId{number_in(key, sessions.size())});
+    context.remove(std::move(key));
+  }
+  return PurgeReply{more};
+}
+
+runtime::Task<Result<Buffer>> open_session(NamespaceService& leader, Asked<OpenSession> asked) {
+  OpenSession& op = asked.op;
+  AdmitSession admit{std::move(op.client_name), {}, op.squash_root, op.volume};
+  leader.service().env().random().fill_secret(admit.proposed.bytes);
+  co_return co_await leader.service()
+      .propose(asked.shard, AdmitSession::kKind, asked.id, wire::encode(admit))
+      .result();
+}
+
+runtime::Task<Result<Buffer>> hold_open(NamespaceService& leader, Asked<HoldOpen> asked) {
+  leader.note_held_open(asked.shard, asked.op);
+  co_return wire::encode(Nothing{});
+}
+
+}  // namespace
+
+std::vector<std::string> find_expired(const ReadContext& context, const Expire& op) {
   std::vector<std::string> gone;
   const std::string sessions = key_of_table(Table::session);
   context.scan(sessions, sessions, [&](std::string_view key, std::string_view value) {
@@ -177,29 +205,8 @@ Result<PurgeReply> apply_expire(ApplyContext& context, const Expire& op) {
     if (record->decided < op.tombstones_before) gone.emplace_back(key);
     return true;
   });
-  const bool more = gone.size() >= op.records_max;
-  for (std::string& key : gone) {
-    if (key.starts_with(sessions)) end_suspension(context, SessionId{number_in(key, sessions.size())});
-    context.remove(std::move(key));
-  }
-  return PurgeReply{more};
+  return gone;
 }
-
-runtime::Task<Result<Buffer>> open_session(NamespaceService& leader, Asked<OpenSession> asked) {
-  OpenSession& op = asked.op;
-  AdmitSession admit{std::move(op.client_name), {}, op.squash_root, op.volume};
-  leader.service().env().random().fill_secret(admit.proposed.bytes);
-  co_return co_await leader.service()
-      .propose(asked.shard, AdmitSession::kKind, asked.id, wire::encode(admit))
-      .result();
-}
-
-runtime::Task<Result<Buffer>> hold_open(NamespaceService& leader, Asked<HoldOpen> asked) {
-  leader.note_held_open(asked.shard, asked.op);
-  co_return wire::encode(Nothing{});
-}
-
-}  // namespace
 
 void register_sessions(OperationTable& table) {
   table.procedure<OpenSession>(open_session, claims_nothing);

@@ -2,6 +2,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "meta/detail/expiry.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
 #include "meta/detail/suspension.h"
@@ -225,6 +226,8 @@ runtime::Task<Result<void>> NamespaceService::expire(ShardId shard) {
   for (bool more = true; more;) {
     const Hlc now = hlc_of(service_.env().wall_now());
     const Expire op{hlc_before(now, kSessionIdle), hlc_before(now, kTombstoneAge)};
+    // A command would wake an idle shard on all its replicas.
+    if ((co_await read_warmed(service_, shard, find_expired, op)).empty()) break;
     const PurgeReply done = co_await service_.propose_op(shard, op);
     more = done.more;
   }

@@ -20,9 +20,10 @@ constexpr std::size_t kBatchBytes = 512 << 10;
 constexpr runtime::Duration kGather = 1s;
 // Each destination costs several log entries, so a stream whose chunks go to hundreds of shards gathers
 // longer.
-constexpr runtime::Duration kGatherPerDestination = 20ms;
-constexpr runtime::Duration kMaxGather = 4s;
+constexpr runtime::Duration kGatherPerDestination = 40ms;
+constexpr runtime::Duration kMaxGather = 8s;
 constexpr runtime::Duration kGatherAcks = 500ms;
+constexpr runtime::Duration kGatherDataAcks = 2s;  // if only the data path has sent messages
 
 class Pump {
  public:
@@ -94,6 +95,9 @@ class Pump {
       backoff.reset();
       sent_[to] = batch.first + batch.messages.size() - 1;
       unacknowledged_[to] = sent_[to];
+      const bool is_data = std::ranges::all_of(
+          batch.messages, [](const CommandEntry& message) { return message.kind >= kFirstDataKind; });
+      ack_due_ = std::min(ack_due_, executor().now() + (is_data ? kGatherDataAcks : kGatherAcks));
       delivered_.notify_all();
     }
     sending_.erase(to);
@@ -102,14 +106,15 @@ class Pump {
   runtime::Task<void> acknowledge() {
     for (;;) {
       while (unacknowledged_.empty()) co_await delivered_.wait();
-      co_await executor().sleep(kGatherAcks);
+      while (executor().now() < ack_due_) co_await delivered_.wait_until(ack_due_);
+      ack_due_ = runtime::Instant::never();
       OutboxAck op;
       for (const auto& [to, through] : unacknowledged_) op.delivered.push_back({to, through});
       unacknowledged_.clear();
       const Result<Nothing> done = co_await service_.propose_op(shard_.id, op).result();
       if (done) continue;
       for (const auto& [to, through] : op.delivered) unacknowledged_.try_emplace(to, through);
-      co_await executor().sleep(200ms);
+      ack_due_ = executor().now() + kGatherAcks;
     }
   }
 
@@ -117,6 +122,7 @@ class Pump {
   HostedShard& shard_;
   Sent sent_;
   std::map<ShardId, u64> unacknowledged_;
+  runtime::Instant ack_due_ = runtime::Instant::never();
   std::set<ShardId> sending_;
   runtime::Condition delivered_;
   runtime::Scope scope_;

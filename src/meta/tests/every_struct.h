@@ -44,6 +44,7 @@
 #include "meta/ops/recovery_directories.h"
 #include "meta/ops/spanning_steps.h"
 #include "meta/ordered_create.h"
+#include "meta/outbox_status.h"
 #include "meta/partial_chunks.h"
 #include "meta/qos.h"
 #include "meta/quota_directory.h"
@@ -125,5 +126,5 @@
   X(AuditInodes) X(AuditDentries) X(AuditExtents) X(AuditPending) X(RepairInode) X(RepairDentry) \
   X(ContentLookup) X(NodeUsage) \
   X(SetQueuedLock) X(LockTurn) X(KeepLockPlaces) X(FinishCloses) X(ListLocks) X(DescribeLocks) \
-  X(AcquireLockLease) X(RecallWithMode) X(with_changes::GetAttributes)
+  X(AcquireLockLease) X(RecallWithMode) X(with_changes::GetAttributes) X(GetOutboxStatus)
 // clang-format on

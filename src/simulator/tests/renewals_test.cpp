@@ -65,6 +65,13 @@ struct Renewals : ::testing::Test {
   Server* leader = nullptr;
 };
 
+TEST_F(Renewals, an_idle_shard_gets_no_entries) {
+  for (int round = 0; round < 40; ++round, rig.world.run_for(500ms)) (void)keep_alive();
+  const LogIndex last = leader->node->raft().status(kShard).last;
+  for (int round = 0; round < 300; ++round, rig.world.run_for(500ms)) (void)keep_alive();
+  EXPECT_EQ(leader->node->raft().status(kShard).last, last);
+}
+
 TEST_F(Renewals, a_keep_alive_wakes_no_further_reactor) {
   EXPECT_TRUE(needs_only_main_reactor());
   for (int round = 0; round < 40; ++round, rig.world.run_for(500ms)) (void)keep_alive();

@@ -1,5 +1,6 @@
 // Goal: partly overwritten files settle at no more than 1.5 times their live bytes, and nobody can tell.
 // Method: a simulated cluster, and a copy of each file in memory.
+#include "codec/chunk_name.h"
 #include "data/operations.h"
 #include "meta/snapshots.h"
 #include "simulator/invariants.h"
@@ -84,6 +85,16 @@ TEST_F(Repack, a_trimmed_image_shrinks_across_regions_and_again_after_a_truncati
   model.resize(7_MiB + 4_KiB);
   ASSERT_TRUE(rig.run(rig.files().set_attributes(file.inode.id, {.size = model.size()})));
   expect_settled();
+}
+
+TEST_F(Repack, the_new_chunks_of_a_large_file_have_a_home) {
+  write(0, 8_MiB);
+  trim(6_MiB, 8_MiB);
+  expect_settled();
+  for (const meta::Extent& extent : extents().extents)
+    if (const auto* ref = std::get_if<meta::ChunkRef>(&extent.content);
+        ref != nullptr && extent.offset >= 6_MiB)
+      EXPECT_TRUE(codec::is_homed(ref->hash)) << extent.offset;
 }
 
 TEST_F(Repack, the_idle_part_of_a_busy_file_shrinks) {

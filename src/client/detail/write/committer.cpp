@@ -145,7 +145,7 @@ Task<Result<bool>> Committer::plan_parts(FilePtr file, std::vector<FlushRun> run
 // True if enough of a stream is there to go on with. Bytes that lie over ones still being committed must wait
 // for the next write-back, and so must bytes written after a change of attributes.
 bool Committer::may_take_more(const OpenFile& file) const {
-  const bool is_enough = file.dirty.bytes() >= common_.options.flush_run_bytes / 4;
+  const bool is_enough = file.dirty.bytes() >= common_.options.flush_run_bytes / 2;
   if (!is_enough || !file.changes.empty() || !files_.owns_flushing(file)) return false;
   if (file.dirty.appended_from().has_value() != file.flushing.appended_from().has_value()) return false;
   return file.dirty.runs().front().offset >= file.flushing.end() ||

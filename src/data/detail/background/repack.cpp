@@ -52,7 +52,7 @@ static bool is_kept_on_flash(const meta::ReadContext& state, SegmentId segment, 
 }
 
 std::vector<SegmentBatch> into_batches(const meta::ReadContext* state, std::vector<SegmentRecord> segments,
-                                       Hlc now) {
+                                       Hlc now, u64 max_bytes) {
   const Wants wants = load_wants(state, segments);
   std::map<KeptAs, std::vector<SegmentRecord>> groups;
   for (SegmentRecord& segment : segments) {
@@ -69,7 +69,7 @@ std::vector<SegmentBatch> into_batches(const meta::ReadContext* state, std::vect
     for (SegmentRecord& segment : group) {
       const u64 live = static_cast<u64>(segment.live_bytes);
       if (out.empty() || out.back().kept != kept || out.back().segments.size() == kSegmentsABatch ||
-          out.back().live_bytes + live > kBatchBytes)
+          out.back().live_bytes + live > max_bytes)
         out.push_back({{}, 0, kept});
       out.back().live_bytes += live;
       out.back().segments.push_back(std::move(segment));

@@ -20,12 +20,12 @@ struct KeptAs {
 };
 struct SegmentBatch {
   std::vector<SegmentRecord> segments;
-  u64 live_bytes = 0;  // at most kBatchBytes, unless one segment has more
+  u64 live_bytes = 0;  // within the limit, unless one segment has more
   KeptAs kept;         // all of them
 };
 // `state` is that of their shard. Keeps the order among segments that are kept alike.
 std::vector<SegmentBatch> into_batches(const meta::ReadContext* state, std::vector<SegmentRecord> segments,
-                                       Hlc now);
+                                       Hlc now, u64 max_bytes = kBatchBytes);
 
 // Keeps `at_once` calls under way, in order, until one returns false or the node stops.
 using BatchWork = std::function<runtime::Task<bool>(SegmentBatch)>;

@@ -16,7 +16,7 @@ namespace claudefs::data {
 
 using runtime::Task;
 
-constexpr u64 kBytesPerHome = 256_MiB;
+constexpr u64 kBytesPerHome = 1_GiB;
 constexpr std::size_t kMaxHooksPerSearch = 2;
 constexpr std::size_t kMaxRecentHomes = 4;
 constexpr u32 kMaxHomeMisses = 16;

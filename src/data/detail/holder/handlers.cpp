@@ -14,6 +14,7 @@ using runtime::Task;
 namespace {
 
 constexpr std::size_t kKeysMax = 65536;  // in one call
+constexpr std::size_t kRemovalsAtOnce = 1024;
 constexpr runtime::Duration kSealWriteTimeout = 15s;
 constexpr runtime::Duration kSealQueueMax = 10s;  // with the write, less than the caller's timeout
 constexpr WindowTimes kSealWindow{500ms, 5s};
@@ -128,11 +129,14 @@ Handlers::Answer<SealFromJournal> Handlers::seal_from_journal(SealFromJournal me
 
 Handlers::Answer<ShardRemove> Handlers::shard_remove(ShardRemove message, Request) {
   co_await store::warm_strip_rows(env_, shards_, message.keys);
-  // Together, so that each drive's reactor wakes once.
-  std::vector<Task<Result<void>>> removals;
-  for (const store::ShardKey key : message.keys) removals.push_back(strips_.remove(key));
-  for (Result<void>& removed : co_await runtime::join_all(env_.executor(), std::move(removals)))
-    co_await std::move(removed);
+  // Many together, so that each drive's reactor wakes seldom.
+  for (auto next = message.keys.begin(); next != message.keys.end();) {
+    std::vector<Task<Result<void>>> removals;
+    while (next != message.keys.end() && removals.size() < kRemovalsAtOnce)
+      removals.push_back(strips_.remove(*next++));
+    for (Result<void>& removed : co_await runtime::join_all(env_.executor(), std::move(removals)))
+      co_await std::move(removed);
+  }
   co_return reply_of<ShardRemove>();
 }
 
@@ -158,9 +162,8 @@ Handlers::Answer<SumStrips> Handlers::sum_strips(SumStrips message, Request) {
   const auto bits = message.is_narrow ? store::RangeBits::narrow : store::RangeBits::wide;
   store::RangeSums sums = co_await store::sum_strips(env_, shards_, within, bits);
   // Any change makes the leader list the range.
-  for (const store::ShardKey& bad : strips_.bad().all())
-    if (bad.segment >= within.first && bad.segment <= within.last)
-      sums[store::range_around(bad.segment, bits).first].add(store::sum_of_one({bad.segment.value}));
+  for (const store::ShardKey& bad : strips_.bad().within(within))
+    sums[store::range_around(bad.segment, bits).first].add(store::sum_of_one({bad.segment.value}));
   co_return reply_of<SumStrips>({std::move(sums)});
 }
 

@@ -203,7 +203,7 @@ void Scrubber::settle() {
 
 Task<void> Scrubber::report() {
   // Background readers do not report the damage that they meet, and a client may die before it does.
-  for (const store::ShardKey key : strips_.bad().all())
+  for (const store::ShardKey key : strips_.bad().within())
     bad_shards_.try_emplace(key, BadShard{background_.env.now()});
   settle();
   co_await look_again_at_files();

@@ -63,9 +63,9 @@ bool BadStrips::contains(store::ShardKey key) const {
   return keys_.contains(key);
 }
 
-std::set<store::ShardKey> BadStrips::all() const {
+std::vector<store::ShardKey> BadStrips::within(store::SegmentIds segments) const {
   const std::lock_guard lock(lock_);
-  return keys_;
+  return {keys_.lower_bound({segments.first}), keys_.upper_bound({segments.last, UINT8_MAX, UINT32_MAX})};
 }
 
 StripServer::StripServer(Parts parts, SpaceLedger::SharedPtr space, std::shared_ptr<BadStrips> bad)

@@ -9,6 +9,7 @@
 #include "data/detail/holder/space_ledger.h"
 #include "net/rpc.h"
 #include "store/strip_reader.h"
+#include "store/strip_sums.h"
 
 namespace claudefs::data {
 
@@ -19,7 +20,7 @@ class BadStrips {
   bool add(store::ShardKey key, const Error& error);  // false: that was known
   void erase(store::ShardKey key);
   bool contains(store::ShardKey key) const;
-  std::set<store::ShardKey> all() const;
+  std::vector<store::ShardKey> within(store::SegmentIds segments = {{}, SegmentId{~u64{0}}}) const;
 
  private:
   mutable runtime::ThreadLock lock_;

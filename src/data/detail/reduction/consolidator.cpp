@@ -17,6 +17,7 @@ using runtime::Task;
 constexpr runtime::Duration kConsolidateRound = 2s;
 // The store writes what is inline at a flush to its disk, and keeps it until a compaction.
 constexpr runtime::Duration kBusyConsolidateRound = 500ms;
+constexpr u64 kLargeFileBytes = 4_MiB;  // as for a mount with default options
 
 // A repack may wait for the throttle or the object store, and must not hold up inline content.
 Task<void> Consolidator::run(ShardId shard) {
@@ -75,6 +76,9 @@ Task<Result<u64>> Consolidator::add_to_batch(meta::RegionWork work, Batch& batch
     bytes += chunks.back().size();
   }
   std::ranges::move(chunks, std::back_inserter(batch.chunks));
+  batch.bytes += bytes;
+  if (!work.extents.empty() && work.extents.back().offset >= kLargeFileBytes)
+    batch.bytes_of_large_files += bytes;
   batch.regions.push_back(std::move(work));
   co_return bytes;
 }
@@ -89,13 +93,15 @@ static VolumeId writer_for(const meta::ReadContext* shard, VolumeId volume, Volu
   return asks ? volume : domain;
 }
 
-Task<Result<StoredChunks>> Consolidator::store(ShardId shard, VolumeId volume, std::vector<Buffer> plain) {
-  if (plain.empty()) co_return StoredChunks();
+// Takes the chunks out of `batch`, which belongs to the awaiting caller.
+Task<Result<StoredChunks>> Consolidator::store(ShardId shard, VolumeId volume, Batch& batch) {
+  if (batch.chunks.empty()) co_return StoredChunks();
   const ServerChunks::OfVolume policy = co_await chunks_.policy_of(volume);
   const ServerChunks::Domain domain =
       co_await chunks_.open(writer_for(background_.state(shard), volume, policy.domain));
   domain.io->set_codec(policy.options);
-  co_return co_await domain.io->store(std::move(plain));
+  const Source source = 2 * batch.bytes_of_large_files > batch.bytes ? Source::large_file : Source::other;
+  co_return co_await domain.io->store(std::move(batch.chunks), source);
 }
 
 }  // namespace claudefs::data

@@ -38,6 +38,7 @@ class Consolidator {
   struct Batch {  // of one volume
     std::vector<meta::RegionWork> regions;
     std::vector<Buffer> chunks;  // one for each group_for_repack() of all regions, in order
+    u64 bytes = 0, bytes_of_large_files = 0;
   };
   struct ListedFiles {  // of one shard
     meta::QueueListedFiles next;
@@ -48,7 +49,7 @@ class Consolidator {
   runtime::Task<void> run_walk(ShardId shard, bool is_inline);
   runtime::Task<Result<Buffer>> read_run(VolumeId volume, std::vector<meta::Extent> extents);
   runtime::Task<Result<u64>> add_to_batch(meta::RegionWork work, Batch& batch);
-  runtime::Task<Result<StoredChunks>> store(ShardId shard, VolumeId volume, std::vector<Buffer> plain);
+  runtime::Task<Result<StoredChunks>> store(ShardId shard, VolumeId volume, Batch& batch);
 
   // The rounds return true if the next one should follow soon.
   // In consolidator_regions.cpp.

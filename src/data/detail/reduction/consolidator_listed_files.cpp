@@ -90,7 +90,7 @@ Task<Result<u64>> Consolidator::read_file(InodeId inode, u64 bytes_max, std::map
 
 Task<Result<meta::RewriteContents::Reply>> Consolidator::rewrite(ShardId shard, VolumeId volume, Batch batch,
                                                                  std::map<InodeId, u64> versions) {
-  const StoredChunks stored = co_await store(shard, volume, std::move(batch.chunks));
+  const StoredChunks stored = co_await store(shard, volume, batch);
   auto chunk = stored.chunks.begin();
   meta::RewriteContents all;
   for (const meta::RegionWork& work : batch.regions) {

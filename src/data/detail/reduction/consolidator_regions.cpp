@@ -126,10 +126,8 @@ Task<std::map<VolumeId, Consolidator::Batch>> Consolidator::read_due(ShardId sha
 // Inline content is not throttled, because writers would outrun it.
 Task<Result<meta::RepackRegions::Reply>> Consolidator::replace(ShardId shard, VolumeId volume, Batch batch,
                                                                bool is_inline) {
-  u64 bytes = 0;
-  for (const Buffer& chunk : batch.chunks) bytes += chunk.size();
-  if (!is_inline && bytes != 0) co_await background_.throttle.pay(2 * bytes);
-  const StoredChunks stored = co_await store(shard, volume, std::move(batch.chunks));
+  if (!is_inline && batch.bytes != 0) co_await background_.throttle.pay(2 * batch.bytes);
+  const StoredChunks stored = co_await store(shard, volume, batch);
   const Hlc optional_at = co_await confirm_optional(&background_, shard, volume, &batch.regions);
   if (is_inline)
     co_return co_await background_.router.call(shard,

@@ -49,8 +49,10 @@ Task<void> Compactor::run(ShardId shard) {
     co_await runtime::sleep_until_round(background_.env.executor(), kCompactRound);
     background_.forget_past(retry);
     std::vector<SegmentRecord> chosen = co_await choose(shard, retry);
+    // A larger batch costs fewer Raft entries, but needs free space for all of it.
+    const u64 max_bytes = background_.any_node_fuller_than(kShortFrom) ? kBatchBytes : 2 * kBatchBytes;
     std::vector<SegmentBatch> batches =
-        into_batches(background_.state(shard), std::move(chosen), background_.wall());
+        into_batches(background_.state(shard), std::move(chosen), background_.wall(), max_bytes);
     co_await work_on_batches(&background_, std::move(batches), background_.budget.compactions,
                              std::bind_front(&Compactor::compact_in_round, this, shard, &retry));
   }
