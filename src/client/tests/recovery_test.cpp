@@ -15,6 +15,20 @@ struct RecoveryTest : LeasesTest {
     out.records = std::make_shared<RecordStore>(RecordMemory{*memory, memory});
     return out;
   }
+  // Leaves 8 MiB of writes to "large" in the records.
+  void die_with_writes(SharedCluster::Client& dead) {
+    std::string content(8_MiB, 0);
+    for (char& each : content) each = static_cast<char>(dead.node.random().next());
+    ASSERT_TRUE(write(dead, create(dead, "large").handle, 0, content));
+    dead.fs->commit_records();
+    memory = std::make_shared<std::vector<std::byte>>(*memory);
+    cluster.world.isolate("dead");
+  }
+  Options with_large_buffers() {
+    Options out = with_records();
+    out.flush_run_bytes = 16_MiB;
+    return out;
+  }
   std::shared_ptr<std::vector<std::byte>> memory = std::make_shared<std::vector<std::byte>>(64_MiB);
 };
 
@@ -52,6 +66,46 @@ TEST_F(RecoveryTest, a_replay_that_overtakes_the_question_about_a_call_leaves_it
   const Result<Inode> linked = cluster.run(next, next.fs->link(file, meta::kRootInode, "second", {}, call));
   ASSERT_TRUE(linked) << linked.error().to_string();
   EXPECT_EQ(linked->nlink, 2u);
+}
+
+TEST_F(RecoveryTest, a_successor_stores_buffered_data_in_parallel) {
+  cluster.raise_level();
+  die_with_writes(cluster.add_client("dead", with_large_buffers()));
+  SharedCluster::Client& next = cluster.add_client("next", with_records());
+  next.chunks->delay = 100ms;
+  ASSERT_TRUE(sim::run(cluster.world, next.node, next.fs->recover()));
+  EXPECT_GT(next.chunks->stores, 8);
+  EXPECT_EQ(next.chunks->stores_after_pause, 1);
+}
+
+TEST_F(RecoveryTest, a_successor_on_a_full_cluster_commits_its_data_inline) {
+  cluster.raise_level();
+  die_with_writes(cluster.add_client("dead", with_large_buffers()));
+  SharedCluster::Client& next = cluster.add_client("next", with_records());
+  next.chunks->store_failure = Errc::no_space;
+  const u64 before = cluster.requests_of[meta::ApplySteps::kKind];
+  ASSERT_TRUE(sim::run(cluster.world, next.node, next.fs->recover()));
+  EXPECT_GT(cluster.requests_of[meta::ApplySteps::kKind] - before, 8u);
+  EXPECT_EQ(cluster.run(b, b.fs->lookup(meta::kRootInode, "large"))->size, 8_MiB);
+}
+
+TEST_F(RecoveryTest, the_recall_of_another_file_does_not_wait_for_the_replay) {
+  cluster.raise_level();
+  SharedCluster::Client& dead = cluster.add_client("dead", with_large_buffers());
+  const Opened other = create(dead, "other");
+  ASSERT_TRUE(write(dead, other.handle, 0, "closed"));
+  ASSERT_TRUE(cluster.run(dead, dead.fs->release(other.handle)));
+  ASSERT_TRUE(cluster.run(dead, dead.fs->sync_all()));
+  die_with_writes(dead);
+  SharedCluster::Client& next = cluster.add_client("next", with_records());
+  next.chunks->delay = 8s;
+  runtime::Scope scope(next.node.executor());
+  scope.spawn(next.fs->recover());
+  const runtime::Instant began = b.node.now();
+  ASSERT_TRUE(write(b, open(b, other.inode.id, writing()), 0, "mine"));
+  ASSERT_TRUE(cluster.run(b, b.fs->sync_all()));
+  EXPECT_LT(b.node.now() - began, 4s);
+  EXPECT_TRUE(next.fs->is_recovering());
 }
 
 }  // namespace

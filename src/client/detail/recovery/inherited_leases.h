@@ -15,12 +15,15 @@ struct InheritedLeases {
 
   runtime::Task<void> before_recall(InodeId inode) {
     if (!exist || CFS_MUTANT(recovery_returns_leases_early)) co_return;
-    co_await replayed.wait();
+    const bool is_file = inode != InodeId{} && !meta::may_be_directory(inode);
+    if (!is_file || !in_use || in_use->contains(inode)) co_await replayed.wait();
     co_await (meta::may_be_directory(inode) ? names_expired : attributes_dropped).wait();
   }
 
   bool exist = false;
   runtime::Event replayed, attributes_dropped, names_expired;  // the last is set after the second
+  // The files that are open or have pending changes. Nothing: any may, so each recall waits for the replay.
+  std::optional<std::set<InodeId>> in_use;
   // Those that the pending changes rely on, for a new leader. Empty after the replay.
   std::set<InodeId> for_writing;
   std::vector<meta::RangeLease> ranges;

@@ -231,6 +231,11 @@ void Recovery::load_inherited_leases() {
       for (const DirtySet::Run& run : set->runs()) ranges[file].add({run.offset, run.length});
   }
   for (const auto& [file, its] : ranges) state_.inherited.ranges.push_back({file, its.ranges()});
+  std::set<InodeId>& in_use = state_.inherited.in_use.emplace(state_.inherited.for_writing);
+  for (const auto& [file, its] : ranges) in_use.insert(file);
+  for (const auto& [file, basis] : pending.files) in_use.insert(file);
+  for (const auto& [file, saved] : inherited_.files) in_use.insert(file);
+  for (const auto& [file, open] : state_.files.all()) in_use.insert(file);
 }
 
 // Any record may be missing, so the others could complete the wrong file. They are kept for recovery.
@@ -259,6 +264,7 @@ void Recovery::distrust_all() {
   for (const InodeId inode : inodes) replayed(inode).conflicts = true;
   state_.inherited.for_writing.clear();
   state_.inherited.ranges.clear();
+  state_.inherited.in_use.reset();
   const Error loss{Errc::io_error, "the mount's process died and left damaged state; changes may be lost"};
   for (auto& [id, handle] : state_.files.handles())
     if (handle.flags.write && !std::exchange(handle.conflicted, true))

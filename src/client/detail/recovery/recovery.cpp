@@ -50,6 +50,7 @@ Task<void> Recovery::run() {
   co_await state_.session.end_of_replay();
   state_.inherited.for_writing.clear();
   state_.inherited.ranges.clear();
+  state_.inherited.in_use.reset();
   state_.recorder.commit();
   // The remaining requests may wait for other clients, and those for this one.
   state_.inherited.replayed.set();

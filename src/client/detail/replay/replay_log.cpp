@@ -13,9 +13,8 @@
 namespace claudefs::client {
 namespace {
 
-// Both are small enough for a slow link, also if the content has to go inline.
+// Small enough for a slow link, also if the content has to go inline.
 constexpr u64 kReplayCommitBytes = 512 << 10;
-constexpr u64 kReplayBatchBytes = 256 << 10;
 // Each costs several requests while the mount is blocked. Beyond it, the rest of the file conflicts as a
 // whole.
 constexpr std::size_t kContestedRecordsMax = 64;
@@ -155,12 +154,14 @@ bool ReplayLog::split_front() {
   return true;
 }
 
-std::size_t ReplayLog::batch_size(std::size_t max) const {
+std::size_t ReplayLog::batch_size(std::size_t max, u64 chunk_bytes) const {
   std::size_t count = 0;
-  for (u64 bytes = 0; count < std::min(max, changes_.size()) && bytes < kReplayBatchBytes; ++count) {
+  for (u64 steps = 0, bytes = 0; count < std::min(max, changes_.size()); ++count) {
+    if (steps >= kReplayBatchBytes || bytes >= chunk_bytes) break;
     const PendingChange& change = changes_[count];
     if (change.shard != changes_.front().shard || depends_on_conflict(change)) break;
     if (change.basis.request_kind != 0) return std::max<std::size_t>(count, 1);
+    steps += change.step.body.size();
     bytes += replay_bytes_of(change);
   }
   return count;

@@ -10,6 +10,9 @@
 
 namespace claudefs::client {
 
+// Small enough for a slow link.
+constexpr u64 kReplayBatchBytes = 256 << 10;
+
 class ReplayLog {
  public:
   // `applied`: the requests in doubt that have turned out to be applied.
@@ -17,7 +20,8 @@ class ReplayLog {
   const std::deque<PendingChange>& changes() const { return changes_; }
 
   // How many changes from the front can go in one batch. 0: the first depends on a conflict.
-  std::size_t batch_size(std::size_t max) const;
+  // `chunk_bytes` limits their content.
+  std::size_t batch_size(std::size_t max, u64 chunk_bytes) const;
   struct Precondition {
     ShardId shard{};
     meta::Step step;

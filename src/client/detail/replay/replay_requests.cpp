@@ -14,7 +14,11 @@ Task<Result<void>> renew_chunks(ClusterSession* session, const PendingChange* ch
     commit->valid_until = *until == kPinnedForever ? meta::Hlc{} : *until;
   } else if (!change->chunks->empty()) {
     const std::shared_ptr<data::ChunkIo> io = session->chunk_io();
-    set_chunks(*commit, co_await io->store(*change->chunks));
+    std::vector<Buffer> chunks = *change->chunks;
+    const bool unique = session->volume().policy.data.dedupe == meta::Dedupe::off;
+    if (unique)
+      for (Buffer& chunk : chunks) chunk = data::unique_chunk(chunk, session->common().env.random());
+    set_chunks(*commit, co_await (unique ? io->store_unique(chunks) : io->store(chunks)));
   }
   co_return Result<void>();
 }

@@ -18,6 +18,8 @@ namespace {
 
 constexpr std::size_t kReplayBatchMax = 128;  // each change brings up to three preconditions
 static_assert(4 * kReplayBatchMax <= meta::kStepsMost);
+// Stored at once while other clients wait for the leases. No batch is then repeated to find a conflict.
+constexpr u64 kLeasedBatchBytes = 32 << 20;
 
 std::vector<u64> requests_in_doubt(const Pending& pending, ShardId shard) {
   std::set<u64> out;
@@ -181,12 +183,12 @@ Task<Result<void>> Replayer::replay_all() {
       if (run_->resumed == run_->expired.size()) co_return Result<void>();
       continue;
     }
-    std::size_t count = log.batch_size(max);
+    std::size_t count = log.batch_size(max, has_leases() ? kLeasedBatchBytes : kReplayBatchBytes);
     for (std::size_t i = 0; i < count; ++i)
       if (goes_alone(log.changes()[i])) count = std::max<std::size_t>(i, 1);
     Result<void> done = fail(Errc::stale, "another client changed or locked what it depends on");
     if (count != 0)
-      done = co_await (log.changes().front().basis.request_kind != 0 ? send_request() : send_batch(count))
+      done = co_await (log.changes().front().basis.request_kind != 0 ? send_request() : send_batch(&count))
                  .result();
     const Errc code = done ? Errc::ok : done.error().code;
     if (code == Errc::cancelled) co_return done;
@@ -265,10 +267,10 @@ Task<void> Replayer::lose_locks(InodeId file) {
             {log::kv("path", fmt::format("/{}", fmt::join(path, "/")))});
 }
 
-Task<Result<void>> Replayer::send_batch(std::size_t count) {
+Task<Result<void>> Replayer::send_batch(std::size_t* count) {
   const SessionId resumed = session_.id();
   std::vector<Task<Result<meta::Step>>> storing;
-  for (std::size_t i = 0; i < count; ++i)
+  for (std::size_t i = 0; i < *count; ++i)
     storing.push_back(with_stored_content(&session_, run_->log.changes()[i]));
   auto steps = co_await runtime::join_all(common_.env.executor(), std::move(storing));
   if (session_.id() != resumed) co_return fail(Errc::fenced);
@@ -282,9 +284,13 @@ Task<Result<void>> Replayer::send_batch(std::size_t count) {
     co_await session_.send_for_replay(front.shard, step.kind, std::move(step.body), 1);
     co_return Result<void>();
   }
-  const auto preconditions = this->preconditions(count);
+  const auto preconditions = this->preconditions(*count);
   meta::ApplySteps batch;
-  for (std::size_t i = 0; i < count; ++i) {
+  for (std::size_t i = 0, bytes = 0; i < *count; ++i) {
+    if (bytes >= kReplayBatchBytes) {  // on a full cluster, the content has gone inline
+      *count = i;
+      break;
+    }
     for (const ReplayLog::Precondition& each : preconditions[i]) batch.steps.push_back(each.step);
     meta::Step step = co_await std::move(steps[i]);
     if (step.kind == meta::SetLock::kKind) {
@@ -292,10 +298,11 @@ Task<Result<void>> Replayer::send_batch(std::size_t count) {
       lock.lock.session = resumed;
       step.body = wire::encode(lock);
     }
+    bytes += step.body.size();
     batch.steps.push_back(std::move(step));
   }
   co_await session_.send_for_replay(run_->log.changes().front().shard, batch.kKind, wire::encode(batch),
-                                    count);
+                                    *count);
   co_return Result<void>();
 }
 

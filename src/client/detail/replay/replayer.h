@@ -74,7 +74,7 @@ class Replayer {
   Task<Result<void>> replay_all();
   Task<Result<void>> resume(Expired* expired);
   Task<void> check_pages();
-  Task<Result<void>> send_batch(std::size_t count);
+  Task<Result<void>> send_batch(std::size_t* count);  // lowers it if not all fit
   Task<Result<void>> send_request();
   Task<bool> is_front_purged();
   Task<Result<void>> keep_conflict(Error why);
