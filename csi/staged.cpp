@@ -251,13 +251,14 @@ void Staged::upgrade(Deadline deadline) {
 
 void Staged::unmount(Deadline deadline) {
   if (is_mounted()) {
-    const Outcome done = run(claudefs({"umount", "--timeout", seconds_until(deadline), staging}), deadline);
-    const auto says = [&done](const char* text) { return done.output.find(text) != std::string::npos; };
+    constexpr int kMayBeLostStatus = 3, kRevokedStatus = 4;
+    const Outcome done = run(
+        claudefs({"umount", "--detailed-status", "--timeout", seconds_until(deadline), staging}), deadline);
     // Unlike an outage or another refusal, a revocation is final.
-    const bool is_revoked = says("the cluster refuses its writes") && says("was revoked");
+    const bool is_revoked = done.status == kRevokedStatus;
     if (is_revoked)
       loss = kRevoked;
-    else if (says("may be lost"))
+    else if (done.status == kMayBeLostStatus)
       loss = done.output;
     else if (done.status != 0 && !is_mounted())
       loss = "the mount has not confirmed its last writes, so they may be lost: see " +

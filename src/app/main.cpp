@@ -3,12 +3,14 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "app/cli.h"
+#include "app/mount/supervisor.h"
 #include "app/process/arguments.h"
 #include "app/process/daemonizer.h"
 #include "app/process/large_blocks.h"
@@ -44,6 +46,7 @@ int main(int argc, char** argv) {
   using namespace claudefs::app;
   if (argc == 3 && std::string_view(argv[1]) == claudefs::search::kWorkerArgument)
     return claudefs::search::run_worker(argv[2]);
+  if (argc == 2 && std::string_view(argv[0]) == kSupervisorName) return run_supervisor(std::atoi(argv[1]));
   claudefs::keep_large_extents();
   prepare_large_blocks();
   ignore_other_signals();

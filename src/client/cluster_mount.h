@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "client/file_system.h"
-#include "client/handover.h"
 #include "cluster/links.h"
 #include "net/rpc.h"
 
@@ -24,7 +23,6 @@ class ClusterMount {
     cluster::RouterOptions routing;
     // How long an operation waits for a cluster that does not answer, once the client has started.
     runtime::Duration patience{60'000'000'000};
-    std::optional<Handover> goes_on = {};         // start() goes on with this session instead of opening one
     net::Birth session_birth = net::Birth::none;  // of the cluster that opened it
   };
   ClusterMount(runtime::Env& env, Settings settings);

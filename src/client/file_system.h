@@ -16,13 +16,15 @@
 #include <vector>
 
 #include "client/external_cache.h"
-#include "client/handover.h"
 #include "client/quota.h"
+#include "client/snapshot_inode.h"
 #include "client/types.h"
 #include "cluster/shard_call.h"
+#include "codec/secret_key.h"
 #include "data/chunk_io.h"
 #include "meta/lease_operations.h"
 #include "meta/mounted_volume.h"
+#include "meta/snapshots.h"
 #include "meta/trash.h"
 #include "meta/volume_policies.h"
 #include "meta/volumes.h"
@@ -125,22 +127,8 @@ class FileSystem {
   void fail_call(CallId call, Errc error);
   void commit_records();
   void end_call(CallId call);
-  // Instead of start(): goes on with the session of another process, which has called hand_over().
-  Task<Result<void>> take_over(Handover from);
-  // Call this before any verb, once the other process has called complete_handover() or has ended.
-  Task<void> complete_takeover();
-  // Call this before the calls of programs are paused, so that they wait for little.
+  // Before a planned restart: like flush_all(), and also sends what the records do not keep.
   Task<Result<void>> prepare_handover();
-  // Commits all that is buffered, gives every lease back, and says what another process needs to go on with
-  // this session. The caller lets no other call begin meanwhile. Whatever changes something waits from then
-  // on. If the other process fails, this one goes on with take_back(). Else call complete_handover(), and
-  // destroy this without stop(), which would end the session.
-  Task<Result<Handover>> hand_over();
-  // After hand_over(). This process may be suspended before it can call complete_handover(), so each recall
-  // asks whether the other one has taken the session.
-  void offer_session(std::function<bool()> is_taken);
-  void take_back();
-  void complete_handover();
   // Writes back what is dirty and ends background work. Errors: the first write-back that failed.
   Task<Result<void>> stop();
   void set_patience(runtime::Duration patience);  // also for operations that wait now
@@ -324,10 +312,8 @@ class FileSystem {
   std::size_t open_files() const;
 
  private:
-  Task<Result<void>> begin(std::optional<Handover> from);
   Task<Result<Inode>> lookup_entry(InodeId parent, std::string name, Caller caller);
   Task<Result<Inode>> lookup_snapshots(InodeId parent, Caller caller);
-  Task<Result<void>> adopt_files(Handover from);
   explicit FileSystem(std::unique_ptr<State> state);
   std::unique_ptr<State> state_;
 };

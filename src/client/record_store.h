@@ -1,7 +1,7 @@
 // Records in memory that outlasts the process, for its successor: docs/architecture/crash-recovery.md.
 //
-// Puts and erasures become visible together, at commit(), so the process may die at any instruction. Only the
-// same executable reads the memory: its layout is no stored format.
+// Puts and erasures become visible together, at commit(), so the process may die at any instruction. Another
+// release may read the memory: docs/formats/mount-state.md.
 #pragma once
 
 #include <array>
@@ -16,6 +16,9 @@
 #include "runtime/thread_lock.h"
 
 namespace claudefs::client {
+
+// Raise it with any change of the memory's layout, of RecordKind, or of a body other than an appended field.
+constexpr u32 kMountStateVersion = 1;
 
 class RecordStore;
 class SlabHeap;
@@ -123,7 +126,8 @@ class RecordStore {
   bool is_damaged() const;
   void clear_damage();
 
-  void trim();  // call it once a second: returns memory that has not been used for a while
+  void freeze();  // buffers that end no longer change the memory: this process is about to exit
+  void trim();    // call it once a second: returns memory that has not been used for a while
   u64 used_bytes() const;
 
  private:

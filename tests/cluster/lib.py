@@ -568,12 +568,15 @@ def children_of(pid):
     return found
 
 
-def watchdogs_of(pid):
-    found = []
-    for child in children_of(pid):
-        with contextlib.suppress(OSError), open(f"/proc/{child}/cmdline", "rb") as file:
-            if b"fuse-watchdog" in file.read():
-                found.append(child)
+def supervisors_of(pid):
+    """A mount's process has started its supervisor, or was started by it."""
+    found, relatives = [], children_of(pid)
+    with contextlib.suppress(OSError), open(f"/proc/{pid}/status") as file:
+        relatives.append(int(file.read().split("\nPPid:")[1].split()[0]))
+    for other in relatives:
+        with contextlib.suppress(OSError), open(f"/proc/{other}/cmdline", "rb") as file:
+            if b"fuse-watchdog" in file.read().split(b"\0"):
+                found.append(other)
     return found
 
 
@@ -589,17 +592,17 @@ def stop_process(pid):
 
 @contextlib.contextmanager
 def without_recovery(pid):
-    """Stops this mount process, kills its watchdog, and aborts its connection at the end. The body kills the process."""
+    """Stops this mount process, kills its supervisor, and aborts its connection at the end. The body kills the process."""
     with contextlib.ExitStack() as at_end:
-        if pid and children_of(pid):
-            stop_process(pid)  # or it would start another watchdog
-        for watchdog in watchdogs_of(pid):
-            for path in glob.glob(f"/proc/{watchdog}/fd/*"):
+        if pid and supervisors_of(pid):
+            stop_process(pid)  # or it would start another supervisor
+        for supervisor in supervisors_of(pid):
+            for path in glob.glob(f"/proc/{supervisor}/fd/*"):
                 with contextlib.suppress(OSError):
                     if os.readlink(path).endswith("/abort"):
                         at_end.enter_context(open(path, "wb")).write(b"1")  # buffered until it is closed
             with contextlib.suppress(ProcessLookupError):
-                os.kill(watchdog, signal.SIGKILL)
+                os.kill(supervisor, signal.SIGKILL)
         yield
 
 

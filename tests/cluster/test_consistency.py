@@ -371,10 +371,8 @@ def other_pid_namespace(pg, mounts):
         raise Skip("needs root")
     mount = pg.mount_again("taken")
     before = int(Path(pg.directory, "taken.pid").read_text())
-    with subprocess.Popen(["unshare", "--pid", "--fork", "sh", "-c", '"$0" mount --replace "$1" && echo && read end',
-                           claudefs(), mount], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                          env=clean_environment(pg.work)) as namespace:
-        check(namespace.stdout.readline(), "the mount is not taken over")
+    with subprocess.Popen(["unshare", "--pid", "--fork", "sh", "-c", '"$0" mount --replace --foreground "$1"; true',
+                           claudefs(), mount], env=clean_environment(pg.work)):
         wait_for(lambda: not Path(f"/proc/{before}").exists(), 20, "the end of the old process")
         with open(f"{mount}/taken", "w+b", buffering=0) as file:
             for size in (5000, 100, 9000, 10):

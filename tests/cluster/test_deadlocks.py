@@ -6,6 +6,7 @@ import subprocess
 import sys
 import time
 
+from killed_mounts import CAN_RESEND
 from lib import IS_ROOT, Playground, Skip, call, check, claudefs, living, must, state_of, wait_for
 
 SCENARIO = {"area": "client", "limit": 400, "gate": False}
@@ -63,9 +64,9 @@ def stop_during_a_notice(pid):
 
 
 def dies(pg, name, number, uring, is_replaced):
-    mount = pg.mount_again(name, options="recovery=off,page_cache=all,uring=" + uring)
-    if is_replaced:
-        must([claudefs(), "mount", "--replace", mount])
+    mount = pg.mount_again(name, options=f"recovery={'on' if is_replaced else 'off'},page_cache=all,uring={uring}")
+    done = call([claudefs(), "mount", "--replace", mount])
+    check(done.code == 0 if is_replaced else "recovery=off" in done.err, f"mount --replace: {done.err}")
     pid_file = os.path.join(pg.directory, name + ".pid")
     pid = living(pid_file)
     reader = os.open(os.path.join(mount, name), os.O_RDWR)
@@ -77,8 +78,15 @@ def dies(pg, name, number, uring, is_replaced):
         os.posix_fadvise(reader, FAR, 4096, os.POSIX_FADV_WILLNEED)  # locks one more page, by a request that nobody reads
         os.kill(pid, number)
         os.kill(pid, signal.SIGCONT)
-        wait_for(lambda: not living(pid_file), 20, "the end of the mount's process", 0.02)
-        wait_for(lambda: all(writer.poll() == 1 for writer in own), 20, "an error for each program", 0.02)
+        wait_for(lambda: living(pid_file) != pid, 20, "the end of the mount's process", 0.02)
+        if is_replaced and CAN_RESEND:
+            os.fsync(reader)
+            for writer in own:
+                check(writer.poll() is None, "a program has failed")
+                writer.kill()
+                writer.wait(20)
+        else:
+            wait_for(lambda: all(writer.poll() == 1 for writer in own), 20, "an error for each program", 0.02)
         with contextlib.suppress(OSError):
             os.close(reader)
         pg.umount(mount)
@@ -88,19 +96,19 @@ def dies(pg, name, number, uring, is_replaced):
             writer.kill()
 
 
-def with_a_stopped_watchdog(pg):
+def with_a_stopped_supervisor(pg):
     mount = pg.mount_again("watched", options="uring=off")
     for verb in (["mount", "--replace"], ["umount"]):
         os.mkdir(os.path.join(mount, verb[0]))  # fails if the connection was aborted
         pid = living(os.path.join(pg.directory, "watched.pid"))
-        watchdog = int(must(["pgrep", "--parent", str(pid), "--full", "fuse-watchdog"]).out)
-        os.kill(watchdog, signal.SIGSTOP)
+        supervisor = int(must(["pgrep", "--parent", str(pid), "--full", "fuse-watchdog"]).out)
+        os.kill(supervisor, signal.SIGSTOP)
         try:
             must([claudefs(), *verb, mount], 30)
-            wait_for(lambda: state_of(watchdog) != "T", 10, "the end of the watchdog", 0.02)
+            wait_for(lambda: state_of(supervisor) != "T", 10, "the end of the supervisor", 0.02)
         finally:
             with contextlib.suppress(ProcessLookupError):
-                os.kill(watchdog, signal.SIGCONT)
+                os.kill(supervisor, signal.SIGCONT)
 
 
 def run(context):
@@ -108,7 +116,7 @@ def run(context):
         raise Skip("needs root, to clear up after a failure")
     pg = Playground(context.work, nodes=1).up()
     context.steps.run("cluster_away", while_the_cluster_is_away, pg, limit=90)
-    context.steps.run("stopped_watchdog", with_a_stopped_watchdog, pg, limit=90)
+    context.steps.run("stopped_supervisor", with_a_stopped_supervisor, pg, limit=90)
     # Over io_uring, a failure leaves processes that only a reboot ends. So run --full with in-guest.
     uring = context.pick("off", "off", "auto")
     cases = (("killed", signal.SIGKILL, uring, False), ("crashes", signal.SIGABRT, uring, False),

@@ -272,9 +272,9 @@ class Mounting:
             raise Skip("needs root, for a descriptor of another process")
         where = self.pg.mount_again("hanging", options="recovery=off")
         pid = self.pid_of("hanging")
-        stop_process(pid)  # or it would replace its watchdog
-        for watchdog in children_of(pid):
-            os.kill(watchdog, signal.SIGKILL)
+        stop_process(pid)  # or it would replace its supervisor
+        for supervisor in children_of(pid):
+            os.kill(supervisor, signal.SIGKILL)
         device = next(int(n) for n in os.listdir("/proc/%d/fd" % pid) if os.readlink("/proc/%d/fd/%s" % (pid, n)) == "/dev/fuse")
         held = ctypes.CDLL(None).syscall(PIDFD_GETFD, os.pidfd_open(pid), device, 0)
         check(held >= 0, "the device of another process cannot be had here")

@@ -129,6 +129,9 @@ def pinning(pg):
         busy = mount_metrics(f"{pg.directory}/pinned.log")
         check(busy['claudefs_reactor_busy_seconds_total{reactor="0"}'] > 0, "the main reactor has no busy time")
         must([claudefs(), "mount", "--replace", where], env=clean_environment(pg.work))
+    for cpu in cpus:
+        must([claudefs(), "mount", "--replace", "--cpus", str(cpu), where], env=clean_environment(pg.work))
+        check_pinned(living(f"{pg.directory}/pinned.pid"), {cpu})
     pg.umount(where)
     refused = call([claudefs(), "mount", pg.address(1), where, "--cluster", pg.cluster_file, "--cpus", "8191"])
     check(refused.code == 1 and "may use only CPUs" in refused.err, f"a CPU that is not there: {refused.err}")

@@ -4,6 +4,7 @@ None of them notices more than a short pause, and everything that they wrote is 
 """
 import contextlib
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -13,9 +14,9 @@ from pathlib import Path
 import trees
 from bad_cluster import one_line
 from lib import (IS_ROOT, Failure, Playground, call, check, check_timing, claudefs, clean_environment, living, must,
-                 note, stop_process, tail, wait_for)
+                 note, stop_process, supervisors_of, tail, wait_for)
 
-SCENARIO = {"area": "client", "limit": 300, "gate": True}
+SCENARIO = {"area": "client", "limit": 400, "gate": True}
 
 TIMES = 3
 PAUSE_MOST = 1.0
@@ -96,12 +97,13 @@ def begin_replace(mount):
 
 @contextlib.contextmanager
 def held_up_replace(mount, log):
-    """The new process has got the mount, but waits to open its log. The old one's log is LOG.old meanwhile."""
+    """The new process has got the mount, but waits to open its log. Its log is LOG.old meanwhile."""
     os.rename(log, log + ".old")
     os.mkfifo(log)
+    (old,) = serving(mount)
     command = begin_replace(mount)
     try:
-        wait_for(lambda: len(serving(mount)) == 3, 20, "the new process")
+        wait_for(lambda: old not in serving(mount), 20, "the end of the old process")
         time.sleep(0.5)  # until it has come to its log
         yield command
     finally:
@@ -120,29 +122,79 @@ def two_at_once(mount, _):
 
 
 def command_is_killed(mount, log):
-    (old,) = serving(mount)
     with held_up_replace(mount, log) as command:
         command.kill()
         command.wait()
-    wait_for(lambda: old not in serving(mount), 20, "the end of the old process")
 
 
 def new_process_is_killed(mount, log):
-    (old,) = serving(mount)
     with held_up_replace(mount, log) as command:
-        (new,) = serving(mount) - {old, command.pid}
+        (new,) = serving(mount) - {command.pid}
         os.kill(new, signal.SIGKILL)
     check(command.wait(60) != 0, "the command reports success")
 
 
-def comes_too_late(mount, log):
+def new_process_hangs(mount, log):
     with held_up_replace(mount, log) as command:
-        wait_for(lambda: "the mount stays with this process" in open(log + ".old").read(), 60, "the end of the old one's patience")
-    said = command.communicate(timeout=60)[1]
-    check(command.returncode != 0 and "try again" in said, "the late command ends with %d: %s" % (command.returncode, said))
+        said = command.communicate(timeout=60)[1]
+    check(command.returncode != 0 and "see its log" in said, "the command ends with %d: %s" % (command.returncode, said))
 
 
-def times_out(mount, log):
+def executables_of(mount):
+    (pid,) = serving(mount)
+    return {os.readlink(f"/proc/{each}/exe") for each in (pid, *supervisors_of(pid))}
+
+
+def new_process_fails(mount, log):
+    """The new executable gives way to the old one. If it serves, it also replaces the supervisor."""
+    program, before = shutil.copy(claudefs(), log + ".claudefs"), executables_of(mount)
+    one_line(call([program, "mount", "--replace", "--cpus", "8191", mount], 60), "may use only CPUs")
+    os.statvfs(mount)
+    check(executables_of(mount) == before, f"the mount runs {executables_of(mount)}")
+    must([program, "mount", "--replace", mount], 60)
+    wait_for(lambda: len(serving(mount)) == 1, 20, "the end of the old process")
+    check(executables_of(mount) == {os.path.realpath(program)}, f"the mount runs {executables_of(mount)}")
+
+
+def stops_before_the_answer(mount, log):
+    (old,) = serving(mount)
+    stop_process(old)
+    with subprocess.Popen([claudefs(), "mount", "--replace", "--foreground", mount], stderr=subprocess.DEVNULL) as new:
+        try:
+            wait_for(lambda: "poll" in Path(f"/proc/{new.pid}/wchan").read_text(), 20, "the new one's question", 0.01)
+            stop_process(new.pid)
+            os.kill(old, signal.SIGCONT)
+            wait_for(lambda: "the mount stays with this process" in open(log).read(), 60, "the end of the pause")
+        finally:
+            os.kill(old, signal.SIGCONT)
+            new.kill()
+
+
+def without_capabilities(mount, _):
+    """The supervisor must not run the executable of a caller that has fewer privileges."""
+    if IS_ROOT:
+        one_line(call(["setpriv", "--bounding-set=-all", "--inh-caps=-all", claudefs(), "mount", "--replace", mount], 60),
+                 "lacks capabilities")
+
+
+def through_a_bind_mount(mount, log):
+    if not IS_ROOT:
+        return
+    os.mkdir(second := mount + ".bound")
+    must(["mount", "--bind", mount, second])
+    try:
+        must([claudefs(), "mount", "--replace", second], 60)
+        pid = living(log.removesuffix("log") + "pid")
+        (supervisor,) = wait_for(lambda: len(found := supervisors_of(pid)) == 1 and found, 20, "one supervisor")
+        check(f"MOUNT_POINT={mount}" in Path(f"/proc/{supervisor}/environ").read_text().split("\0"),
+              "the supervisor takes the bind mount for the mount")
+        os.kill(pid, signal.SIGKILL)
+        os.statvfs(mount)
+    finally:
+        must(["umount", "--internal-only", second])
+
+
+def times_out(mount, _):
     (old,) = serving(mount)
     path, data = Path(mount, "before-the-timeout"), os.urandom(100_000)
     path.write_bytes(data)
@@ -153,10 +205,30 @@ def times_out(mount, log):
         os.kill(old, signal.SIGCONT)
     one_line(done, "within 1 s", "keeps the mount", "--timeout")
     check(done.seconds >= 1, "the command gives up after %.2f s" % done.seconds)
-    wait_for(lambda: "the mount stays with this process" in Path(log).read_text(), 20, "the end of the handover")
     with open(os.open(path, os.O_RDONLY | os.O_DIRECT), "rb") as file:
         check(file.read() == data, "what was written before the timeout is lost")
     check(old in serving(mount), "the old process has ended")
+
+
+def from_inside(mount, _):
+    """The command holds a lock in the mount, writes its output there, and its executable lies there."""
+    program, output = Path(mount, "claudefs"), Path(mount, "upgrade.log")
+    shutil.copy(claudefs(), program)
+    (old,) = serving(mount)
+    done = call(["flock", Path(mount, "upgrade.lock"), "sh", "-c", '"$0" mount --replace "$1" > "$2" 2>&1', program,
+                 mount, output], 60)
+    check(done.code == 0, f"the command fails: {output.read_text()}")
+    wait_for(lambda: old not in serving(mount), 20, "the end of the old process")
+    one_line(call([program, "mount", "--replace", "--foreground", mount], 20), "lies in the mount itself")
+
+
+def from_a_job(mount, _):
+    """The new process has the mount's surroundings, and not the command's."""
+    (old,) = serving(mount)
+    before = os.getpriority(os.PRIO_PROCESS, old)
+    must(["nice", "-n", "1", claudefs(), "mount", "--replace", mount], 60)
+    (new,) = serving(mount) - {old}
+    check(os.getpriority(os.PRIO_PROCESS, new) == before, "the new process is a child of the command")
 
 
 def survives(pg, bad_moment):
@@ -166,11 +238,13 @@ def survives(pg, bad_moment):
     path, seen_by_other = os.path.join(mount, name), os.path.join(pg.mount, name)
     holder = subprocess.Popen(["flock", path, "dd", "of=" + path, "conv=fsync", "status=none"], stdin=subprocess.PIPE)
     wait_for(lambda: os.path.exists(path) and call(["flock", "--nonblock", path, "true"]).code == 1, 20, "the lock")
+    waiter = subprocess.Popen(["flock", seen_by_other, "true"])  # has a silent session fenced
     bad_moment(mount, os.path.join(pg.directory, name + ".log"))
     wait_for(lambda: serving(mount) == {living(os.path.join(pg.directory, name + ".pid"))}, 10, "a single process for the mount")
     check(call(["flock", "--nonblock", seen_by_other, "true"]).code == 1, "the lock is lost")
     holder.communicate(b"afterwards", timeout=30)
     check(holder.returncode == 0 and open(seen_by_other).read() == "afterwards", "the open file does not work any more")
+    check(waiter.wait(60) == 0, "a program that waited does not get the lock")
     pg.umount(mount)
 
 
@@ -312,5 +386,7 @@ def run(context):
     context.steps.run("changing_files", changing_files, context, pg, limit=context.pick(200, 200, 600))
     context.steps.run("cached_metadata", cached_metadata, pg, limit=200)
     context.steps.run("unread_directory", unread_directory, pg, limit=120)
-    for bad_moment in (two_at_once, command_is_killed, new_process_is_killed, comes_too_late, times_out):
+    for bad_moment in (two_at_once, command_is_killed, new_process_is_killed, new_process_hangs, new_process_fails,
+                       stops_before_the_answer, without_capabilities, through_a_bind_mount, times_out, from_inside,
+                       from_a_job):
         context.steps.run(bad_moment.__name__, survives, pg, bad_moment, limit=120)

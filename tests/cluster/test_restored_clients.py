@@ -1,8 +1,11 @@
 """A restored cluster admits only the clients that its backup knows and has not revoked, and reuses no ID."""
 import json
+import os
 import shutil
+import signal
+from pathlib import Path
 
-from lib import Playground, call, check, claudefs, clean_environment, wait_for
+from lib import Playground, call, check, claudefs, clean_environment, living, wait_for
 from snapshot_tools import admin
 from stores import CheckingStore
 from test_backup import use_bucket
@@ -42,7 +45,9 @@ def run(context):
         pg.wait_level()
 
         done = call([claudefs(), "mount", "--replace", survivor], 90, env=clean_environment(pg.work))
-        check(done.code != 0 and "was restored" in done.err, f"an old mount joins the restored cluster: {done.err}")
+        check(done.code != 0 and "begun twice" in done.err, f"an old mount joins the restored cluster: {done.err}")
+        os.kill(living(f"{pg.directory}/survivor.pid"), signal.SIGKILL)
+        wait_for(lambda: "was restored" in Path(pg.directory, "survivor.log").read_text(), 90, "a successor's refusal")
         check(new_snapshot_id(pg) != lost_snapshot, "a snapshot ID is reused")
         known.mount()
         Client(pg, "new", "--root").mount()

@@ -6,6 +6,7 @@ repeatable.
 import contextlib
 import errno
 import fcntl
+import functools
 import itertools
 import mmap
 import multiprocessing
@@ -24,14 +25,16 @@ from unittest import mock
 
 import exercisers
 import wl_apps
-from killed_mounts import CAN_RESEND, PATIENCE, Killer, Mount, has_ended
+from bad_cluster import one_line
+from killed_mounts import CAN_RESEND, PATIENCE, Killer, Mount, UpgradeKiller, has_ended
 from lib import (HERE, IS_ROOT, SEED, Failure, Playground, Skip, call, check, claudefs, enter_own_mounts, guest_command,
                  kill_mount, must, noise, tail, wait_for)
 from snapshot_tools import snapshot
 from test_consistency import Run
 
 SCENARIO = {"area": "client", "limit": 900,
-            "gate": ["open_state", "shared_file", "workloads", "lifecycle", "after_its_watchdog", "repeated_crashes"]}
+            "gate": ["open_state", "shared_file", "workloads", "lifecycle", "after_its_supervisor", "repeated_crashes",
+                     "just_mounted", "after_the_claim"]}
 
 MIB = 1 << 20
 WORKLOADS = (wl_apps.git, wl_apps.sqlite, wl_apps.tar, exercisers.fsx, exercisers.exactly_once)
@@ -121,7 +124,7 @@ def open_state(pg, _):
     listing, listed = os.scandir(top / "listed"), []
     os.chdir(top)
     closed, written = Unsynced(mount, "state-closed"), b""
-    kills = (mount.restart, lambda: mount.restart(signal.SIGSEGV), lambda: (mount.kill_watchdog(), mount.restart()),
+    kills = (mount.restart, lambda: mount.restart(signal.SIGSEGV), lambda: (mount.kill_supervisor(), mount.restart()),
              lambda: mount.restart_twice(0))
     for turn, kill in enumerate(kills):
         piece = noise(turn, 5000)
@@ -191,11 +194,11 @@ def repeat_workload(function, mount, observer, scratch, setup):
         shutil.rmtree(f"{mount}/{name}")
 
 
-def workloads(pg, setup, name="workloads", options="uring=off", share=1):
+def workloads(pg, setup, name="workloads", options="uring=off", share=1, killer_type=Killer):
     """git, SQLite, tar and fsx get no error, and leave no difference."""
     mount, scratch = Mount(pg, name, options), Path(pg.work, f"{name}-scratch")
     make_tree(scratch / "tree", setup.files)
-    killer = Killer([mount], setup.seed)
+    killer = killer_type([mount], setup.seed)
     with ProcessPoolExecutor(len(WORKLOADS), multiprocessing.get_context("fork")) as pool:
         jobs = [pool.submit(repeat_workload, each, mount.path, pg.mount, scratch, setup) for each in WORKLOADS]
         try:
@@ -215,6 +218,10 @@ def workloads(pg, setup, name="workloads", options="uring=off", share=1):
 
 def four_reactors(pg, setup):
     return workloads(pg, setup, "reactors", "uring=off,reactors=4", share=0.3)
+
+
+def upgrades(pg, setup):
+    return workloads(pg, setup, "upgrades", share=1.2, killer_type=UpgradeKiller)
 
 
 def synchronous_names(pg, setup):
@@ -279,6 +286,31 @@ def outage(pg, name, seconds):
     mount.unmount()
 
 
+def killed_in_outage(pg, _):
+    """A program can be killed while a successor waits for the cluster, and the one beside it continues."""
+    mount = Mount(pg, "killed-in-outage")
+    script = 'exec > "$1"; echo before; read _; echo during; exec sync "$1"'
+    killed, spared = (subprocess.Popen(["sh", "-c", script, "sh", mount.path / name], stdin=subprocess.PIPE)
+                      for name in ("killed", "spared"))
+    paths = [mount.path / name for name in ("killed", "spared")]
+    wait_for(lambda: all(path.exists() and path.read_text() for path in paths), PATIENCE, "the programs' files")
+    for node in range(1, pg.nodes + 1):
+        os.kill(pg.node_pid(node), signal.SIGKILL)
+    try:
+        killed.stdin.close()
+        spared.stdin.close()
+        mount.kill()
+        wait_for(lambda: "waits for the cluster" in mount.log.read_text(), PATIENCE, "a successor that waits")
+        killed.kill()
+        wait_for(lambda: killed.poll() is not None, 20, "the end of the killed program")
+    finally:
+        for node in range(1, pg.nodes + 1):
+            pg.start(node)
+    check(spared.wait(PATIENCE) == 0, "the other program has failed")
+    check(Path(pg.mount, "spared").read_text() == "before\nduring\n", "the other program's file differs")
+    mount.unmount()
+
+
 def short_outage(pg, _):
     outage(pg, "short-outage", 2)
 
@@ -293,13 +325,13 @@ def expired_session(pg, _):
     closed = Unsynced(mount, "expired").write()
     fd = os.open(closed.top / "contested", os.O_CREAT | os.O_RDWR)
     os.fsync(fd)
-    watchdog, old = mount.watchdog(), mount.pid()
-    os.kill(watchdog, signal.SIGSTOP)
+    supervisor, old = mount.supervisor(), mount.pid()
+    os.kill(supervisor, signal.SIGSTOP)
     closed.write()
     os.write(fd, b"mine")
     os.kill(old, signal.SIGKILL)
     Path(pg.mount, "expired/contested").write_text("theirs")  # waits for the session's end
-    os.kill(watchdog, signal.SIGCONT)
+    os.kill(supervisor, signal.SIGCONT)
     check(error_of(os.fsync, fd) == errno.EIO, "fsync does not report the conflict")
     error_of(os.close, fd)
     closed.files["contested"] = b"theirs"
@@ -383,7 +415,7 @@ def out_of_memory(pg, _):
 
 
 def group_oom_kill(pg, _):
-    """With memory.oom.group, the kernel kills the cgroup's processes at once. It must spare the watchdog."""
+    """With memory.oom.group, the kernel kills the cgroup's processes at once. It must spare the supervisor."""
     with memory_cgroup(pg.work, 256 * MIB) as (group, _):
         if not (group / "memory.oom.group").exists():
             raise Skip("this kernel has no memory controller of cgroup version 2")
@@ -405,9 +437,9 @@ def group_oom_kill(pg, _):
             line = next(each for each in pg.status()["local_mounts"] if each["path"] == str(mount.path))
             return line["survives"] != "unknown" and ["memory.oom.group" in line["why"]]
 
-        check(wait_for(warns, PATIENCE, "the mount's status") == [False], "status warns of a protected watchdog")
-        Path(f"/proc/{mount.watchdog()}/oom_score_adj").write_text("0")
-        check(wait_for(warns, PATIENCE, "the mount's status") == [True], "status hides an unprotected watchdog")
+        check(wait_for(warns, PATIENCE, "the mount's status") == [False], "status warns of a protected supervisor")
+        Path(f"/proc/{mount.supervisor()}/oom_score_adj").write_text("0")
+        check(wait_for(warns, PATIENCE, "the mount's status") == [True], "status hides an unprotected supervisor")
         mount.unmount()
 
 
@@ -454,27 +486,69 @@ def lifecycle(pg, _):
     """Replacements and restarts follow each other. SIGTERM to the process in the pid file ends all of the mount."""
     mount = Mount(pg, "lifecycle")
     closed = keeps_a_locked_file(mount, "lifecycle", mount.restart, lambda: replace(mount), mount.restart)
-    processes = mount.pid(), mount.watchdog()
+    processes = mount.pid(), mount.supervisor()
     os.kill(processes[0], signal.SIGTERM)
     mount.await_end(*processes)
     check(not mount.path.is_mount(), "SIGTERM leaves the mount")
     closed.verify(pg.mount)
 
 
-def after_its_watchdog(pg, _):
-    """The process dies as soon as a new watchdog has replaced a killed one."""
+def just_mounted(pg, _):
+    """The process dies as soon as the command has returned."""
+    for number in range(10):
+        mount = Mount(pg, f"just-mounted-{number}")
+        old = mount.pid()
+        os.kill(old, signal.SIGKILL)
+        mount.successor_of(old)
+        mount.ask()
+        mount.unmount()
+
+
+def stop_signals(pg, _):
+    """SIGTERM unmounts, whether it goes to a successor in its first moment, or to the supervisor."""
+    for number in range(8):
+        mount = Mount(pg, f"stopped-{number}")
+        closed = Unsynced(mount, f"stopped-{number}").write(3)
+        successor = mount.kill()
+        os.kill(mount.supervisor() if number % 4 == 3 else successor, signal.SIGTERM)
+        wait_for(lambda mount=mount: not mount.processes(), PATIENCE, "the end of the mount's processes", 0.02)
+        check(not mount.path.is_mount(), "SIGTERM leaves the mount")
+        closed.verify(pg.mount)
+
+
+def after_the_claim(pg, _):
+    """The new process dies as soon as the old one has let go."""
+    mount = Mount(pg, "claimed")
+
+    def replace_and_kill():
+        before = mount.log.read_text().count("another process serves")
+        with subprocess.Popen([claudefs(), "mount", "--replace", "--foreground", mount.path]) as new:
+            try:
+                wait_for(lambda: mount.log.read_text().count("another process serves") > before, PATIENCE,
+                         "the handover", 0.0005)
+            finally:
+                new.kill()
+        mount.await_calm()
+
+    closed = keeps_a_locked_file(mount, "claimed", *[replace_and_kill] * 4)
+    mount.unmount()
+    closed.verify(pg.mount)
+
+
+def after_its_supervisor(pg, _):
+    """The process dies as soon as a new supervisor has replaced a killed one."""
     mount = Mount(pg, "rewatched")
     closed = Unsynced(mount, "rewatched")
     for _ in range(40):
         closed.write(1)
-        mount.kill_watchdog()
+        mount.kill_supervisor()
         mount.restart()
     closed.verify(mount.path, pg.mount)
     mount.unmount()
 
 
 def during_handover(pg, _):
-    """The old process dies when the new one has its state."""
+    """The old process is killed as the new one gets its descriptors."""
     mount = Mount(pg, "during-handover")
 
     def has_device(pid):
@@ -500,15 +574,25 @@ def during_handover(pg, _):
 
 
 def from_release(pg, _):
-    """A mount of the last release survives kills once this executable has replaced it."""
-    if not os.environ.get("CLAUDEFS_LATEST"):
-        raise Skip("CLAUDEFS_LATEST is not set")
+    """A mount of the last two releases survives kills once this executable has replaced it. It cannot go back."""
+    variables = ("CLAUDEFS_LATEST", "CLAUDEFS_0_4_0")
+    if not all(map(os.environ.get, variables)):
+        raise Skip(f"{' or '.join(variables)} is not set")
     pg = Playground(pg.work, "admitting", nodes=1, size="1GiB").up().admit_older_clients()
-    with mock.patch.dict(os.environ, CLAUDEFS_BIN=os.environ["CLAUDEFS_LATEST"]):
-        mount = Mount(pg, "released")
-    closed = keeps_a_locked_file(mount, "released", lambda: replace(mount), mount.restart, mount.restart)
-    mount.unmount()
-    closed.verify(pg.mount)
+    for name in variables:
+        release = mock.patch.dict(os.environ, CLAUDEFS_BIN=os.environ[name])
+        with release:
+            mount = Mount(pg, name)
+
+        def fails(program, words, *options, mount=mount):
+            one_line(call([program, "mount", "--replace", *options, mount.path], PATIENCE), words, code=1)
+
+        forth = functools.partial(replace, mount)
+        broken = functools.partial(fails, claudefs(), "may use only CPUs", "--cpus", "8191")
+        back = functools.partial(fails, os.environ[name], "older release")
+        closed = keeps_a_locked_file(mount, name, broken, forth, mount.restart, back, forth, mount.restart)
+        mount.unmount()
+        closed.verify(pg.mount)
     pg.destroy()
 
 
@@ -517,8 +601,8 @@ def from_release(pg, _):
 def failed_restarts(pg, _):
     """No successor can start. Programs get an error, and nothing hangs."""
     mount = Mount(pg, "failing")
-    processes = mount.pid(), mount.watchdog()
-    resource.prlimit(processes[1], resource.RLIMIT_AS, (8 * MIB, 8 * MIB))  # enough for the shell only
+    processes = mount.pid(), mount.supervisor()
+    resource.prlimit(processes[1], resource.RLIMIT_AS, (8 * MIB, 8 * MIB))
     os.kill(processes[0], signal.SIGKILL)
     check(error_of(mount.ask) in (errno.ENOTCONN, errno.ECONNABORTED), "a program gets no error")
     mount.await_end(*processes)
@@ -569,7 +653,7 @@ def keeps_only_changes(pg, mount, name):
     fcntl.flock(held, fcntl.LOCK_EX)
     waiter = start_waiter(closed.top / "locked", "flock")
     fd = os.open(closed.top / "open", os.O_CREAT | os.O_WRONLY)
-    processes = mount.pid(), mount.watchdog()
+    processes = mount.pid(), mount.supervisor()
     closed.write()
     os.write(fd, b"unsynced")
     os.kill(processes[0], signal.SIGKILL)
@@ -601,7 +685,14 @@ def over_io_uring(pg, _):
 def without_resend(pg, _):
     if CAN_RESEND:
         raise Skip("needs Linux 6.8 or older")
-    keeps_only_changes(pg, Mount(pg, "old-kernel"), "old-kernel")
+    mount = Mount(pg, "old-kernel")
+    held = os.open(Path(pg.mount, "awaited"), os.O_CREAT | os.O_RDWR)
+    fcntl.flock(held, fcntl.LOCK_EX)
+    waiter = start_waiter(mount.path / "awaited", "flock")
+    keeps_a_locked_file(mount, "upgraded", *[functools.partial(replace, mount)] * 2).verify(mount.path, pg.mount)
+    os.close(held)
+    check(waiter.wait(PATIENCE) == 0, "a request is lost in an upgrade")
+    keeps_only_changes(pg, mount, "old-kernel")
 
 
 def run_in_guest(steps):
@@ -626,7 +717,8 @@ def on_debian_12(*_):
 
 
 NEED_RESEND = (open_state, shared_file, workloads, four_reactors, synchronous_names, consistency, lifecycle,
-               after_its_watchdog, during_handover, from_release, short_outage, long_outage, expired_session,
+               upgrades, just_mounted, stop_signals, after_the_claim, killed_in_outage,
+               after_its_supervisor, during_handover, from_release, short_outage, long_outage, expired_session,
                out_of_memory, group_oom_kill, oversized_cache, crashing_request, repeated_crashes)
 ON_ANY_KERNEL = (with_failover, over_io_uring, without_resend, failed_restarts, group_oom_kill_in_lab, on_debian_12)
 

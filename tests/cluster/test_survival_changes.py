@@ -72,7 +72,7 @@ def stale_mappings(pg):
         overwrite(mount.path / name, b"0" * size)
     sync = hold(MAPPER, *(mount.path / name for name in names))
     sync_marker = hold(WRITER, mount.path / "marker", "makes the log name the replay's end")
-    mount.watchdog()
+    mount.supervisor()
     old = mount.pid()
     stop_process(old)
     for name in names:  # the first waits for the session's end

@@ -8,6 +8,7 @@ import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
+from unittest import mock
 
 from bad_cluster import one_line
 from lib import IS_ROOT, Failure, Playground, Skip, call, check, claudefs, kill_mount, living, must, noise, wait_for
@@ -143,19 +144,17 @@ def timeout_zero(pg):
 
 
 def previous_release(pg):
-    """Its mounts are synced too. It takes over only mounts whose requests it understands."""
+    """Its mounts are synced too. It cannot take over a mount of this release."""
     previous = os.environ.get("CLAUDEFS_PREVIOUS")
     if not previous:
         raise Skip("CLAUDEFS_PREVIOUS is not set")
     pg = Playground(pg.work, "admitting", nodes=1, size="1GiB").up().admit_older_clients()
     where = pg.mount_again("mapped", options="uring=off")
-    replaced = call([previous, "mount", "--replace", where])
-    if replaced.code != 0:  # from Linux 6.12 on
-        one_line(replaced, "ID mapping", code=1)
+    one_line(call([previous, "mount", "--replace", where]), "older release", code=1)
     Path(where, "private").touch(0o600)
     Path(where, "private").unlink()
-    job = Job(pg, "previous", "uring=off,no_idmap")
-    must([previous, "mount", "--replace", job.mount])
+    with mock.patch.dict(os.environ, CLAUDEFS_BIN=previous):
+        job = Job(pg, "previous", "uring=off")
     job.write()
     pg.umount(job.mount)
     job.kill()
@@ -164,7 +163,7 @@ def previous_release(pg):
 
 
 def conflict(pg):
-    """Neither a refused handover nor an unmount that timed out hides a conflict."""
+    """Neither a handover nor an unmount that timed out hides a conflict."""
     job = Job(pg, "conflict", "uring=off")
     with open(job.directory / "contested", "wb", buffering=0) as file:
         os.fsync(file.fileno())
@@ -176,7 +175,7 @@ def conflict(pg):
             os.kill(job.pid(), signal.SIGCONT)
         wait_for(lambda: list(Path(pg.mount).glob("lost+found-*/changes.txt")), 60, "the replay")
         for _ in range(2):
-            one_line(call([claudefs(), "mount", "--replace", job.mount]), "must close that file", code=1)
+            must([claudefs(), "mount", "--replace", job.mount])
         # The children above have closed their copies of the descriptor.
         with contextlib.suppress(OSError):
             os.fsync(file.fileno())
@@ -186,7 +185,7 @@ def conflict(pg):
     with outage(pg, [job]):
         one_line(call([claudefs(), "umount", "--timeout", "1", job.mount]), "still mounted", code=1)
     time.sleep(2)  # the abandoned request gets the error
-    one_line(call([claudefs(), "umount", job.mount]), "changes conflicted", code=1)
+    one_line(call([claudefs(), "umount", "--detailed-status", job.mount]), "changes conflicted", code=3)
     for recovery in Path(pg.mount).glob("lost+found-*"):  # the cluster is degraded while they exist
         shutil.rmtree(recovery)
 

@@ -1,5 +1,5 @@
-// What a session knows of the kernel, for the process that serves the mount after it. Fields are only ever
-// appended, since that may be of another release.
+// What a session knows of the kernel, as a successor assembles it from the records:
+// docs/formats/mount-state.md.
 #pragma once
 
 #include <string>
@@ -39,13 +39,13 @@ struct KernelState {
     static auto fields(auto& self) { return field_list(self.inode, self.floor, self.origins); }
   };
   Buffer init;  // the kernel's first request: what it can do
-  std::vector<Known> known;
-  std::vector<Directory> directories;
-  std::vector<Buffer> waiting;                 // requests that were read, but not answered
-  PassthroughState passthrough;                // MountHandover sends it at its end
-  std::vector<RollbackHint> rollback_hints{};  // likewise
-  std::vector<WrittenFile> written{};          // likewise
-  bool maps_direct_descriptors = false;        // likewise; releases up to 0.4.0 did not agree on that
+  std::vector<Known> known{};
+  std::vector<Directory> directories{};
+  std::vector<Buffer> waiting{};  // requests that were read, but not answered
+  PassthroughState passthrough{};
+  std::vector<RollbackHint> rollback_hints{};
+  std::vector<WrittenFile> written{};
+  bool maps_direct_descriptors = false;  // releases up to 0.4.0 did not agree on that
   static auto fields(auto& self) { return field_list(self.init, self.known, self.directories, self.waiting); }
 };
 

@@ -37,7 +37,7 @@ Result<int> mount(const MountOptions& options);
 // Returns the errors that mount() would find before it changes anything.
 Result<void> check_mount_point(const MountOptions& options);
 
-// Queues the requests again that a dead process has read from the device. Errors: unsupported (before 6.9).
+// Queues the requests again that a dead process has read from the device. Needs Linux 6.9.
 Result<void> resend_requests(int device);
 
 // A ClaudeFS that is mounted at a directory.

@@ -105,14 +105,12 @@ struct SessionStats {  // totals
   bool allows_idmap = false;
   bool maps_direct_descriptors = false;  // the kernel can; if not, it gets PageCache::all
   std::optional<PassthroughStats> passthrough;
-  u64 lent = 0;             // requests that further reactors have answered from loans
-  bool can_resend = false;  // the kernel, for a successor
+  u64 lent = 0;                 // requests that further reactors have answered from loans
+  bool can_resend = false;      // the kernel, for a successor
+  bool is_initialised = false;  // the kernel has the answer to its first request
   bool is_recovering = false;
   bool has_resent_requests = false;  // that are not answered, other than waits for a lock
 };
-
-// True if a dead process has left these records of a mount whose requests come over io_uring.
-bool was_over_uring(const client::RecordStore& records);
 
 class FuseSession {
  public:
@@ -124,9 +122,10 @@ class FuseSession {
   // limited time. Call it only once. Errors: those of the device, if it fails in another way.
   virtual runtime::Task<Result<void>> run() = 0;
   virtual void close() = 0;
-  // Stops to serve, so that another process can go on with the same device. Answers what is under way before.
-  // Errors: busy (a request takes too long), unsupported (over io_uring); then it goes on serving.
-  virtual runtime::Task<Result<KernelState>> hand_over() = 0;
+  // Stops reading, and answers the requests under way. A successor can then continue from the records, also
+  // on a kernel that cannot resend. Errors: busy (a request takes too long), unsupported (over io_uring);
+  // then it goes on serving.
+  virtual runtime::Task<Result<void>> hand_over() = 0;
   virtual void take_back() = 0;  // goes on serving: there is no other process
   // Before run(): the kernel has talked to another process until now.
   virtual void take_over(const KernelState& from) = 0;

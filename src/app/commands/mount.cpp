@@ -1,11 +1,13 @@
 // `claudefs mount`: also behind `mount -t claudefs` and /etc/fstab (as mount.claudefs).
 #include <fcntl.h>
+#include <sched.h>
 #include <sys/mount.h>
 #include <unistd.h>
 
 #include <charconv>
 #include <cstdio>
 #include <cstdlib>
+#include <cstring>
 #include <filesystem>
 
 #include <fmt/format.h>
@@ -17,6 +19,7 @@
 #include "app/mount/mount_options.h"
 #include "app/mount/mount_paths.h"
 #include "app/mount/passthrough_directory.h"
+#include "app/mount/upgrade.h"
 #include "app/process/daemonizer.h"
 #include "app/process/log_output.h"
 #include "app/process/process.h"
@@ -24,9 +27,11 @@
 #include "app/server/server_budgets.h"
 #include "base/log.h"
 #include "manage/core/cluster_access.h"
+#include "manage/local/mount_socket.h"
 #include "manage/reports/text.h"
 #include "manage/volume_policy.h"
 #include "meta/rights.h"
+#include "wire/codec.h"
 
 namespace claudefs::app {
 namespace {
@@ -57,7 +62,8 @@ struct MountFlags {
   bool foreground = false;
   bool waits_for_users = false;
   bool replace = false;
-  bool recover = false;  // then `source` is the watchdog's process ID
+  bool recover = false;  // then `source` is the supervisor's process ID
+  bool take_over = false;
   bool squash_root = false;
   bool keep_removed = true;
   // Flags that mount(8) passes to its helpers.
@@ -221,7 +227,8 @@ Result<void> add_failover(const MountFlags& options, const MountSettings& settin
     return fail(Errc::invalid_argument,
                 fmt::format("--failover {} is the same cluster: give the other site's cluster file",
                             options.failover));
-  failover.cluster_file = absolute_path(options.failover);
+  out.failover_file = failover.cluster_file = absolute_path(options.failover);
+  out.saved_failover_spec = cluster::format_spec(failover.spec);
   return keep_to_rights(failover.spec, out);
 }
 
@@ -251,8 +258,14 @@ Result<MountDaemonOptions> daemon_options(const MountFlags& options, const Mount
   out.squash_root = settings.squash_root;
   TRY(keep_to_rights(out.spec, out));
   TRY(add_failover(options, settings, out));
-  const auto valid = std::chrono::nanoseconds(static_cast<std::int64_t>(options.attribute_seconds * 1e9));
-  out.session.entry_valid = out.session.attributes_valid = valid;
+  out.valid_ns = static_cast<u64>(options.attribute_seconds * 1e9);
+  out.saved_spec = cluster::format_spec(out.spec);
+  out.network = options.network;
+  if (!options.log_file.empty()) out.log_file = absolute_path(options.log_file);
+  if (!options.pid_file.empty()) out.pid_file = absolute_path(options.pid_file);
+  out.log_level = options.log_level;
+  out.logs_to_standard_error = options.foreground && options.log_file.empty();
+  out.waits_for_users = options.waits_for_users;
   out.session.kernel_writeback = settings.kernel_writeback;
   // The kernel then sends most requests without a uid, so its own permission check must be sufficient.
   out.session.allow_idmap =
@@ -335,160 +348,167 @@ void warn_of_request_timeout() {
                  seconds, name);
 }
 
-Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
-  TRY_ASSIGN(daemon.transport, parse_transport(options.network));
-  if (!options.log_file.empty()) options.log_file = absolute_path(options.log_file);
-  if (!options.pid_file.empty()) options.pid_file = absolute_path(options.pid_file);
-  Daemonizer background = Daemonizer::foreground();
-  if (!daemon.recovery) daemon.logs_to_standard_error = options.foreground && options.log_file.empty();
-  if (daemon.recovery && !daemon.logs_to_standard_error && options.log_file.empty()) use_system_log();
-  if (!options.foreground) {
-    TRY_ASSIGN(background, Daemonizer::detach());
-    if (daemon.taken) background.outlive_command();  // else Ctrl-C could unmount what programs use
-    if (options.log_file.empty()) use_system_log();
-    (void)!::chdir("/");
-  }
-  Result<void> outcome = prepare_process(options.log_file, options.log_level);
+Result<void> serve(MountDaemonOptions daemon, const std::string& log_file, Daemonizer& background,
+                   bool foreground) {
+  TRY_ASSIGN(daemon.network.defaults, parse_transport(daemon.network));
+  if (!daemon.logs_to_standard_error && log_file.empty()) use_system_log();
+  Result<void> outcome = prepare_process(log_file, daemon.log_level);
   if (!outcome && daemon.recovery) {  // pending changes matter more than the place of the log
     use_system_log();
-    outcome = prepare_process("", options.log_level);
+    outcome = prepare_process("", daemon.log_level);
   }
-  // Once the old process serves again, this one must not get the recalls of their session.
-  if (outcome && daemon.taken && !daemon.recovery) outcome = check_still_offered(*daemon.taken);
-  if (daemon.recovery) {
-    if (!options.pid_file.empty()) (void)write_file(options.pid_file, std::to_string(::getpid()));
-    const Result<int> device = daemon.recovery->take_device();
-    daemon.taken->device = device.value_or(-1);
-    if (!device && device.error().code != Errc::connection_lost)
-      log::error("mount",
-                 "the mount's process has died, and the mount cannot continue: unmount it, and mount again",
-                 {log::kv("why", device.error().text), log::kv("at", daemon.mount.mount_point)});
-  }
-  daemon.reactors = options.network.reactors;
-  daemon.pinning = options.network.pinning;
-  daemon.log_file = options.log_file;
-  daemon.kernel_tls = options.network.kernel_tls;
-  daemon.log_level = options.log_level;
-  daemon.waits_for_users = options.waits_for_users;
-  daemon.pid_file = options.pid_file;
+  const auto write_pid = [&] {
+    if (!daemon.pid_file.empty()) (void)write_file(daemon.pid_file, std::to_string(::getpid()));
+  };
+  const bool has_mount = daemon.recovery && daemon.recovery->life().phase != MountPhase::starting;
+  if (has_mount) write_pid();
   std::string warnings;
   bool was_mounted = false;
   daemon.on_mounted = [&] {
     was_mounted = true;
-    if (!options.pid_file.empty()) (void)write_file(options.pid_file, std::to_string(::getpid()));
-    return background.ready(warnings) || daemon.taken.has_value();
+    if (!has_mount) write_pid();
+    return background.ready(warnings) || daemon.recovery;
   };
   if (outcome)
     outcome = run_with_network(
-        options.network, "a mount",
+        daemon.network, "a mount",
         [&](runtime::Reactor& reactor) {
           warnings = fallback_warnings(runtime::transport_of(reactor.env()).unused);
           return serve_mount(reactor, daemon);
         },
         {.device_queues = daemon.session.uring != access::fuse::Uring::off, .polls_briefly = true});
   if (!outcome) {
-    outcome = fail(explained(outcome.error(), options.cluster));
+    outcome = fail(explained(outcome.error(), daemon.cluster_file));
     if (outcome.error().text.contains("; there are: "))
       outcome.error().text += fmt::format(". `claudefs volume create {}` makes it", daemon.volume);
     if (!was_mounted) log::error("mount", outcome.error().text);
     // The log has it before "ended", so main() must not append it. Standard output is /dev/null.
-    if (was_mounted && !options.foreground) ::dup2(1, 2);
+    if (was_mounted && !foreground) ::dup2(1, 2);
     background.failed(outcome.error().text);
   }
   return outcome;
 }
 
-// `daemon` has the cluster's spec.
-Result<void> serve_taken(MountFlags options, MountDaemonOptions daemon, TakenMount taken) {
-  MountHandover& from = taken.handover;
-  options.cluster = daemon.cluster_file = from.cluster_file;
-  daemon.seeds = with_addresses_of(daemon.spec, from.seeds);
-  // The old process goes on after 30 s.
-  daemon.connect_within = std::chrono::seconds(std::min(options.timeout_seconds, 20u));
-  daemon.volume = from.volume;
-  daemon.mount.mount_point = from.mount_point;
-  daemon.recovers = from.recovers;
-  daemon.metrics = from.metrics;
-  if (daemon.metrics.address.empty())  // an older release
-    daemon.metrics.address = from.metrics_address.empty() ? "off" : from.metrics_address;
-  daemon.cache_bytes = from.cache_bytes;
-  daemon.dirty_bytes = from.dirty_bytes;
-  daemon.tracing = from.tracing;
-  options.network.defaults = from.transport;
-  if (from.disk_cache_bytes != 0)
-    daemon.disk_cache = prepare_cache_directory(from.cache_directory, from.disk_cache_bytes);
-  daemon.passthrough = from.passthrough;
-  options.network.kernel_tls |= from.kernel_tls;
-  options.waits_for_users |= from.waits_for_users;
-  daemon.squash_root = from.squash_root;
-  daemon.keep_removed = from.keep_removed;
-  daemon.access_times = static_cast<client::AccessTimes>(from.access_times);
-  if (from.names) daemon.names = static_cast<client::NameSync>(*from.names);
-  daemon.page_cache = from.page_cache;
-  daemon.session.entry_valid = daemon.session.attributes_valid = runtime::Duration(from.valid_ns);
-  daemon.session.kernel_writeback = from.kernel_writeback;
-  daemon.session.uring = access::fuse::Uring::off;
-  daemon.session.allow_idmap = from.allows_idmap;
-  TRY(keep_to_rights(daemon.spec, daemon));
-  if (options.network.reactors == 0) options.network.reactors = from.reactors;
-  if (runtime::Pinning& given = options.network.pinning; given.cpus.empty() && given.numa_nodes.empty())
-    given = from.pinning;
-  options.log_file = from.log_file;
-  options.log_level = from.log_level;
-  options.pid_file = from.pid_file;
-  daemon.taken = std::move(taken);
-  return serve(std::move(options), std::move(daemon));
+// The file may have a renewed certificate, but it may also be gone, or be another cluster's by now.
+Result<cluster::ClusterSpec> current_spec(const std::string& file, const std::string& saved,
+                                          bool is_suspect) {
+  TRY_ASSIGN(cluster::ClusterSpec spec, cluster::parse_spec(saved));
+  std::error_code unknown;
+  if ((is_suspect && !spec.enrolled) || !std::filesystem::is_regular_file(file, unknown)) return spec;
+  Result<cluster::ClusterSpec> now = load_cluster_file(file);
+  return now && now->id == spec.id && (now->enrolled == nullptr) == (spec.enrolled == nullptr) ? *now : spec;
 }
 
-// This process goes on with a mount that another one serves, which may be of an older release.
+// This process continues a mount from its records, after a crash or for an upgrade.
+Result<void> succeed(const MountFlags& given, TakenMount taken, Daemonizer& background) {
+  const pid_t supervisor = std::atoi(given.source.c_str());
+  TRY_ASSIGN(const auto recovery, MountRecovery::succeed(taken.held, supervisor, given.mount_point));
+  TRY_ASSIGN(MountDaemonOptions daemon, wire::decode<MountDaemonOptions>(recovery->saved_options()));
+  daemon.recovery = recovery;
+  recovery->set_mount_point(daemon.mount.mount_point);  // the command may have named a bind mount
+  daemon.confirm_upgrade = std::move(taken.confirm);
+  const auto outside = [&](const std::string& path) {
+    return leads_into(given.mount_point, path) || leads_into(daemon.mount.mount_point, path) ? "" : path;
+  };
+  const bool is_suspect = recovery->life().has_upgrade_failed.exchange(false);
+  TRY_ASSIGN(daemon.spec, current_spec(outside(daemon.cluster_file), daemon.saved_spec, is_suspect));
+  daemon.saved_spec = cluster::format_spec(daemon.spec);
+  if (!daemon.failover_file.empty()) {
+    daemon.failover.emplace().cluster_file = daemon.failover_file;
+    TRY_ASSIGN(daemon.failover->spec,
+               current_spec(outside(daemon.failover_file), daemon.saved_failover_spec, false));
+  }
+  daemon.seeds = with_addresses_of(daemon.spec, daemon.seeds);
+  daemon.connect_within = std::chrono::seconds(20);
+  daemon.mount.mount_namespace = taken.held[kHeldNamespace];
+  daemon.session.uring = access::fuse::Uring::off;
+  if (daemon.disk_cache.bytes != 0)
+    daemon.disk_cache = prepare_cache_directory(daemon.disk_cache.path, daemon.disk_cache.bytes);
+  TRY(keep_to_rights(daemon.spec, daemon));
+  daemon.waits_for_users |= given.waits_for_users;
+  daemon.network.kernel_tls |= given.network.kernel_tls;
+  daemon.network.transport = given.network.transport;
+  if (given.network.reactors != 0) daemon.network.reactors = given.network.reactors;
+  if (const runtime::Pinning& pinning = given.network.pinning; !(pinning.cpus + pinning.numa_nodes).empty()) {
+    daemon.network.pinning = pinning;
+    std::array<cpu_set_t, 8> all;  // the supervisor has only the CPUs of the old pinning
+    std::memset(all.data(), 0xff, sizeof all);
+    (void)::sched_setaffinity(0, sizeof all, all.data());
+  }
+  if (given.foreground) daemon.logs_to_standard_error = daemon.log_file.empty();
+  if (daemon.logs_to_standard_error) {
+    if (!given.foreground) ::dup2(taken.held[kHeldStandardError], STDERR_FILENO);
+    recovery->held()[kHeldStandardError] = STDERR_FILENO;
+  }
+  const std::string log_file = outside(daemon.log_file);
+  return serve(std::move(daemon), log_file, background, given.foreground || given.recover);
+}
+
+// What `--replace` tells the new process, which is the same executable.
+struct ReplaceOrder {
+  access::fuse::Mounted mounted;
+  MountFlags flags;
+  static auto fields(auto& self) {
+    auto& network = self.flags.network;
+    return field_list(self.mounted.device, self.mounted.owner, self.flags.mount_point,
+                      self.flags.timeout_seconds, self.flags.waits_for_users, network.kernel_tls,
+                      network.reactors, network.transport, network.pinning.cpus, network.pinning.numa_nodes);
+  }
+};
+
+// `--recover` or `--take-over`.
+Result<void> run_launched(const MountFlags& given) {
+  const HeldDescriptors held = HeldDescriptors::inherited();
+  const Result<Buffer> body = given.take_over ? receive_message(kHeldLink) : Buffer();
+  if (!body || held[kHeldProgram] < 0)
+    return fail(Errc::invalid_argument, "--recover and --take-over are for a mount's own supervisor");
+  begin_launched();
+  Daemonizer background = Daemonizer::foreground();
+  if (given.recover) return succeed(given, {held, nullptr}, background);
+  TRY_ASSIGN(const ReplaceOrder order, wire::decode<ReplaceOrder>(*body));
+  ::close(kHeldProgram);
+  background = Daemonizer::reporting_to(::fcntl(kHeldLink, F_DUPFD_CLOEXEC, kHeldCount));
+  for (const int number : {kHeldLink, kHeldStandardError}) ::dup2(STDOUT_FILENO, number);  // /dev/null
+  const Result<TakenMount> taken = ask_for_mount(order.mounted, order.flags.timeout_seconds);
+  const Result<void> outcome = taken ? succeed(order.flags, *taken, background) : fail(taken.error());
+  if (!outcome) background.failed(outcome.error().text);
+  return outcome;
+}
+
+// While the mount pauses, even closing one of its files would wait.
+Result<void> replace_in_foreground(const ReplaceOrder& order) {
+  ::closefrom(STDERR_FILENO + 1);
+  const int program = ::open("/proc/self/exe", O_PATH | O_CLOEXEC);
+  for (const int descriptor : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO, program})
+    if (lies_in_mount(descriptor, order.mounted))
+      return fail(Errc::invalid_argument,
+                  "this command's executable, input or output lies in the mount itself: omit --foreground");
+  ::close(program);
+  Daemonizer none = Daemonizer::foreground();
+  TRY_ASSIGN(TakenMount taken, ask_for_mount(order.mounted, order.flags.timeout_seconds));
+  return succeed(order.flags, std::move(taken), none);
+}
+
 Result<void> replace(MountFlags options) {
   const std::string where = absolute_path(options.mount_point.empty() ? options.source : options.mount_point);
   TRY_ASSIGN(const access::fuse::Mounted now, access::fuse::find_mount(where));
-  // The handover names a log, a pid file and a cache, which this process would write with its own rights.
+  options.source.clear();
+  options.mount_point = where;
+  // The mount names a log, a pid file and a cache, which this process would write with its own rights.
   if (now.owner != ::geteuid())
     return fail(Errc::not_permitted,
                 fmt::format("{0} was mounted by uid {1}, and only that user can replace its process: run "
                             "`sudo -u '#{1}' claudefs mount --replace {0}`",
                             printable_path(where), now.owner));
-  TRY_ASSIGN(TakenMount taken, ask_for_mount(now, options.timeout_seconds));
-  MountDaemonOptions daemon;
-  TRY_ASSIGN(daemon.spec, load_cluster_file(taken.handover.cluster_file));
-  daemon.mount.flags = now.flags;
-  return serve_taken(std::move(options), std::move(daemon), std::move(taken));
-}
-
-// The file may have a renewed certificate, but it may also be gone, or be another cluster's by now.
-Result<cluster::ClusterSpec> spec_after_crash(const std::string& file, const std::string& saved) {
-  TRY_ASSIGN(cluster::ClusterSpec spec, cluster::parse_spec(saved));
-  std::error_code unknown;
-  if (!std::filesystem::is_regular_file(file, unknown)) return spec;
-  Result<cluster::ClusterSpec> now = load_cluster_file(file);
-  return now && now->id == spec.id && (now->enrolled == nullptr) == (spec.enrolled == nullptr) ? *now : spec;
-}
-
-// This process goes on with a mount whose process has died.
-Result<void> recover(const MountFlags& given) {
-  MountDaemonOptions daemon;
-  TRY_ASSIGN(daemon.recovery, MountRecovery::succeed(given.source, given.mount_point));
-  if (daemon.recovery == nullptr) return {};
-  const SavedMount& saved = daemon.recovery->saved();
-  const auto outside = [&](const std::string& path) {
-    return leads_into(given.mount_point, path) ? "" : path;
-  };
-  TRY_ASSIGN(daemon.spec, spec_after_crash(outside(saved.settings.cluster_file), saved.spec));
-  if (!saved.failover_file.empty()) {
-    daemon.failover.emplace().cluster_file = saved.failover_file;
-    TRY_ASSIGN(daemon.failover->spec, spec_after_crash(outside(saved.failover_file), saved.failover_spec));
-  }
-  daemon.logs_to_standard_error = saved.logs_to_standard_error;
-  daemon.mount.mount_namespace = daemon.recovery->mount_namespace();
-  TakenMount taken{.number = saved.number, .handover = saved.settings};
-  taken.handover.log_file = outside(saved.settings.log_file);
-  return serve_taken({.foreground = true}, std::move(daemon), std::move(taken));
+  TRY(parse_transport(options.network));
+  if (options.foreground) return replace_in_foreground({now, std::move(options)});
+  TRY_ASSIGN(const int new_process,
+             request_upgrade(now, where, options.timeout_seconds, wire::encode(ReplaceOrder{now, options})));
+  Daemonizer::wait_and_end(new_process);
 }
 
 Result<void> run(MountFlags options, bool for_mount8) {
-  if (options.recover) return recover(options);
+  if (options.recover || options.take_over) return run_launched(options);
   if (options.replace && !options.failover.empty())
     return fail(Errc::invalid_argument, "--replace cannot add --failover: unmount, and mount again");
   if (options.replace && (!options.passthrough_directory.empty() || options.close_to_open))
@@ -517,7 +537,12 @@ Result<void> run(MountFlags options, bool for_mount8) {
     if (const Result<void> usable = PassthroughDirectory::check(daemon.passthrough.directory); !usable)
       fmt::print(stderr, "warning: passthrough is off: {}\n", usable.error().text);
   if (options.verbose) fmt::print("mounting {} at {}\n", options.source, daemon.mount.mount_point);
-  return serve(std::move(options), std::move(daemon));
+  Daemonizer background = Daemonizer::foreground();
+  if (!options.foreground) {
+    TRY_ASSIGN(background, Daemonizer::detach());
+    (void)!::chdir("/");
+  }
+  return serve(daemon, daemon.log_file, background, options.foreground);
 }
 
 // The flags that mount(8) gives to the helper of every file system.
@@ -543,7 +568,8 @@ void add_mount(Cli& cli) {
   command->add_flag(
       "--replace", options->replace,
       "with a mounted directory instead of HOST:PORT: this release serves it from now on; programs go on");
-  command->add_flag("--recover", options->recover, "for the mount's watchdog")->group("");
+  command->add_flag("--recover", options->recover, "for the mount's supervisor")->group("");
+  command->add_flag("--take-over", options->take_over, "for the mount's supervisor")->group("");
   command
       ->add_option("-o", options->mount_options,
                    "options as in fstab: ro, nosuid, nonempty, cluster=FILE, metrics=ADDRESS, ...")

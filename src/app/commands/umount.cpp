@@ -23,6 +23,7 @@ struct UmountFlags {
   std::string where;
   bool lazy = false;
   bool force = false;
+  bool detailed_status = false;
   unsigned timeout_seconds = 60;  // less than the 90 s that systemd gives a stop by default
   // Flags that umount(8) passes to its helpers.
   bool read_only = false;
@@ -30,6 +31,8 @@ struct UmountFlags {
   std::string mount_namespace;
   std::string type;
 };
+
+constexpr int kMayBeLost = 3, kRevoked = 4;  // exit statuses with --detailed-status
 
 constexpr std::size_t kUsersShown = 5;
 // A program that has just ended may still hold the mount for a moment.
@@ -55,7 +58,8 @@ Result<void> unmount_when_idle(const std::string& where) {
   return fail(Errc::busy, busy_text(where));
 }
 
-Result<void> unmount_durably(const std::string& where, UnmountSync& sync, unsigned timeout_seconds) {
+Result<void> unmount_durably(const std::string& where, UnmountSync& sync, unsigned timeout_seconds,
+                             int* status) {
   const auto timed_out = [&](std::string_view state, std::string_view advice) {
     return fail(Errc::timed_out,
                 fmt::format("'{}' {}: its writes are not durable after {} s; see `claudefs status`, {}",
@@ -64,12 +68,16 @@ Result<void> unmount_durably(const std::string& where, UnmountSync& sync, unsign
   Result<void> synced = sync.before_unmount();
   if (!synced && synced.error().code == Errc::timed_out)
     return timed_out("is still mounted", "and try again, or discard them with --force");
-  if (!synced && synced.error().code == Errc::access_denied)
+  if (!synced && synced.error().code == Errc::access_denied) {
+    // Nodes of all releases say so in these words, and have no error code for it.
+    if (synced.error().text.contains("was revoked")) *status = kRevoked;
     return fail(
         Errc::access_denied,
         fmt::format("'{}' is still mounted: the cluster refuses its writes ({}); --force discards them",
                     where, synced.error().text));
+  }
   if (!synced && synced.error().code == Errc::connection_lost) {
+    *status = kMayBeLost;
     fmt::print(stderr, "warning: the process of '{}' had died; writes that were not synced may be lost\n",
                where);
     return access::fuse::unmount_by_force(where);  // a normal unmount could wait for ever
@@ -80,6 +88,7 @@ Result<void> unmount_durably(const std::string& where, UnmountSync& sync, unsign
   if (synced) return {};
   if (synced.error().code == Errc::timed_out)
     return timed_out("is unmounted", "and leave its process running until it exits");
+  *status = kMayBeLost;
   return fail(Errc::io_error,
               fmt::format("writes to '{}' may be lost: {}; {}", where, synced.error().text,
                           unmounted ? "it is unmounted; see the mount's log" : unmounted.error().text));
@@ -92,7 +101,7 @@ Result<void> enter_mount_namespace(const std::string& path) {
   return {};
 }
 
-Result<void> run(const UmountFlags& options) {
+Result<void> run(const UmountFlags& options, int* status) {
   const std::string where = absolute_path(options.where);
   if (!options.mount_namespace.empty()) TRY(enter_mount_namespace(options.mount_namespace));
   TRY_ASSIGN(const access::fuse::Mounted mounted, access::fuse::find_mount(where));
@@ -108,7 +117,7 @@ Result<void> run(const UmountFlags& options) {
   if (options.lazy)
     return may_be_served(mounted.device) ? access::fuse::unmount(where)
                                          : access::fuse::unmount_by_force(where);
-  Result<void> done = unmount_durably(where, sync, options.timeout_seconds);
+  Result<void> done = unmount_durably(where, sync, options.timeout_seconds, status);
   if (done || done.error().code != Errc::busy || !options.read_only) return done;
   fmt::print(stderr, "warning: '{}' is in use; remounting it read-only\n", where);
   return access::fuse::remount(where, mounted.flags | MS_RDONLY);
@@ -118,8 +127,14 @@ Result<void> run(const UmountFlags& options) {
 
 void add_umount(Cli& cli) {
   auto options = std::make_shared<UmountFlags>();
-  CLI::App* command = add_command(cli, "umount", "commit all writes and unmount; also removes a dead mount",
-                                  [options] { return run(*options); });
+  CLI::App* command =
+      add_command(cli, "umount", "commit all writes and unmount; also removes a dead mount", [options, &cli] {
+        Result<void> done = run(*options, &cli.exit_code);
+        if (!options->detailed_status) cli.exit_code = 0;
+        if (done || cli.exit_code == 0) return done;
+        fmt::print(stderr, "claudefs: {}\n", done.error().text);
+        return Result<void>();
+      });
   command->add_option("mountpoint", options->where, "where it is mounted")->required();
   command->add_flag("--lazy,-l", options->lazy,
                     "detach it at once, even if it is in use; writes are committed in the background");
@@ -129,6 +144,8 @@ void add_umount(Cli& cli) {
       ->add_option("--timeout", options->timeout_seconds,
                    "seconds to wait for writes to become durable; 0: no limit")
       ->capture_default_str();
+  command->add_flag("--detailed-status", options->detailed_status,
+                    "exit with 3 if writes may be lost, and with 4 if the mount's certificate was revoked");
   command->add_flag("--read-only,-r", options->read_only, "if it is in use, remount it read-only");
   command->add_flag("--verbose,-v", options->verbose, "print what is unmounted");
   command->add_flag("--no-mtab,-n")->description("accepted for umount(8); there is no mtab to write");

@@ -5,6 +5,7 @@
 #include "app/mount/mount_caller.h"
 #include "app/mount/mount_page_cache.h"
 #include "app/mount/unmount_sync.h"
+#include "app/mount/upgrade.h"
 #include "base/log.h"
 #include "client/loans.h"
 #include "manage/local/mount_table.h"
@@ -15,64 +16,62 @@ namespace {
 
 using namespace std::chrono_literals;
 
-runtime::Task<Result<MountHandover>> prepare_handover(Mount& mount, std::string metrics) {
-  MountHandover out = handover_of(mount, metrics);
-  out.birth = mount.client->rpc().birth();
-  out.allows_idmap = mount.session->stats().allows_idmap;
+// If the cluster is down, programs are not paused at all.
+runtime::Task<Result<void>> pause_for_upgrade(Mount& mount, int connection) {
+  if (!mount.sites) co_await mount.client->router().refresh();
   co_await mount.client->files().prepare_handover();
-  out.kernel = co_await mount.session->hand_over();
-  Result<client::Handover> files = co_await mount.client->files().hand_over().result();
-  if (!files) {
-    mount.session->take_back();
-    co_return fail(std::move(files.error()));
-  }
-  out.files = std::move(*files);
-  co_return out;
+  co_await mount.session->hand_over();
+  Result<void> ready = co_await mount.client->files().prepare_handover().result();
+  // The new process confirms that it has started its timer, so it cannot keep the link for ever.
+  if (ready) ready = send_message(connection, wire::encode(HandoverAnswer()));
+  if (ready)
+    co_await mount.reactor.env().offload().run([&] {
+      if (!receive_message(connection)) ready = fail(Errc::cancelled, "the other process did not take it");
+    });
+  if (!ready) mount.session->take_back();
+  co_return ready;
 }
 
-runtime::Task<void> hand_over(Mount& mount, int connection) {
-  const runtime::Instant began = mount.reactor.env().now();
-  const std::string metrics = mount.metrics.address();
-  Result<MountHandover> handover = co_await prepare_handover(mount, metrics).result();
-  const bool ready = handover.has_value();
-  Result<void> loss;
-  if (!ready && handover.error().code == Errc::io_error) loss = fail(handover.error());
-  if (!ready) handover = MountHandover{.refused = handover.error().text};
-  if (ready) {  // the other process takes both places
-    co_await close_socket(mount);
-    co_await mount.metrics.stop();
-    mount.recovery->dismiss();
-    mount.client->files().offer_session([connection] { return is_taken_now(connection); });
+// Returns only if the mount stays with this process.
+runtime::Task<Result<void>> leave_mount(Mount& mount, AskedMount asked) {
+  runtime::Env& env = mount.reactor.env();
+  MountLife& life = mount.recovery->life();
+  if (std::ranges::count(asked.question.state_versions, client::kMountStateVersion) == 0)
+    co_return fail(Errc::unsupported, "an older release cannot take this mount: unmount, and mount again");
+  if (asked.pid != 0 && !has_own_capabilities(asked.pid))
+    co_return fail(Errc::not_permitted, "this command lacks capabilities that the mount's process has");
+  if (!mount.recovery->can_restart())
+    co_return fail(Errc::unsupported, recovery_status(mount).why + ": unmount, and mount again");
+  for (const runtime::Instant until = env.now() + 5s; !mount.recovery->is_settled() && env.now() < until;)
+    co_await env.executor().sleep(10ms);
+  if (life.phase != MountPhase::serving)
+    co_return fail(Errc::busy, "the mount is being restarted or replaced: try again");
+  life.enter(MountPhase::pausing);
+  if (Result<void> paused = co_await pause_for_upgrade(mount, asked.connection).result(); !paused) {
+    life.enter(MountPhase::serving);
+    co_return paused;
   }
-  bool taken = false;
-  co_await mount.reactor.env().offload().run([&] {
-    const Result<void> sent = send_handover(connection, mount.fuse, *handover);
-    if (sent) loss = {};
-    taken = ready && sent && is_taken(connection);
-  });
-  if (taken) {
-    mount.client->files().complete_handover();
-    say_released(connection);
-  }
-  ::close(connection);
-  if (!taken) {
-    log::warn("mount", "the mount stays with this process",
-              {log::kv("why", ready ? "the other process did not take it" : handover->refused)});
-    keep_unreported(mount, loss);
-    mount.hands_over = false;
-    if (!ready) co_return;
-    mount.client->files().take_back();
-    mount.session->take_back();
-    (void)co_await mount.metrics.apply(mount.options.metrics).result();
-    open_socket(mount);
-    start_watchdog(mount);
-    co_return;
-  }
-  log::info("mount", "another process serves the mount now",
-            {log::kv("ms", (mount.reactor.env().now() - began) / 1ms)});
-  mount.owns_session = false;
-  mount.device.clear();
-  mount.session->close();
+  co_await close_socket(mount);  // the exit may wait for the next process, which needs both addresses
+  co_await mount.metrics.stop();
+  mount.client->files().commit_records();
+  log::info("mount", "another process serves the mount now");
+  mount.recovery->leave_to(asked.connection, static_cast<pid_t>(asked.pid));
+}
+
+runtime::Task<void> hand_over(Mount& mount, AskedMount asked) {
+  const std::string why = (co_await leave_mount(mount, asked).result()).error().text;
+  log::warn("mount", "the mount stays with this process", {log::kv("why", why)});
+  (void)send_message(asked.connection,
+                     wire::encode(HandoverAnswer{why.empty() ? "the mount cannot pause" : why}));
+  ::close(asked.connection);
+}
+
+void answer_upgrade(Mount& mount, const AskedMount& asked) {
+  const bool can_start =
+      *asked.question.upgrade_from == root_directory_id() && has_own_capabilities(asked.pid);
+  (void)send_message(asked.connection, wire::encode(MountAnswer()),
+                     can_start ? mount.recovery->open_upgrades() : -1);
+  ::close(asked.connection);
 }
 
 search::Task<search::ResultPage> search_for_user(Mount& mount, AskedMount asked) {
@@ -126,11 +125,6 @@ runtime::Task<void> answer_user(Mount& mount, AskedMount asked) {
   });
 }
 
-void refuse_handover(int connection, std::string reason) {
-  (void)send_handover(connection, -1, {.refused = std::move(reason)});
-  ::close(connection);
-}
-
 runtime::Task<void> accept_unmount(Mount& mount, AskedMount asked) {
   if (asked.question.unmount == UnmountRequest::abandon) {
     mount.abandoned = true;
@@ -148,7 +142,7 @@ runtime::Task<void> accept_unmount(Mount& mount, AskedMount asked) {
 void answer_survival(const Mount& mount, int connection) {
   constexpr std::array kNames{"nothing", "changes", "everything"};
   MountRecovery::Status status = recovery_status(mount);
-  if (mount.recovery->can_oom_kill_watchdog())
+  if (mount.recovery->can_oom_kill_supervisor())
     status.why +=
         fmt::format("{}not an OOM kill: memory.oom.group is set, and the mount lacks CAP_SYS_RESOURCE",
                     status.why.empty() ? "" : "; ");
@@ -158,7 +152,7 @@ void answer_survival(const Mount& mount, int connection) {
                                                                            : net::ClusterId{},
                                 .survives = kNames[std::to_underlying(status.survives)],
                                 .why = status.why,
-                                .is_restarting = mount.recovery->is_successor() && status.pause == 0ns,
+                                .is_restarting = status.last_signal != 0 && status.pause == 0ns,
                                 .restarts = status.restarts,
                                 .pause_ms = static_cast<u64>(status.pause / 1ms)},
       .page_cache = page_cache_status(mount)};
@@ -166,78 +160,28 @@ void answer_survival(const Mount& mount, int connection) {
   ::close(connection);
 }
 
-// A successor that has not reached the cluster yet.
-void answer_while_connecting(const AskedMount& asked) {
-  if (asked.question.hand_over)
-    return refuse_handover(asked.connection,
-                           "the mount is recovering from the death of its process: try again");
-  ::close(asked.connection);
-}
-
 }  // namespace
-
-MountHandover handover_of(const Mount& mount, const std::string& metrics) {
-  const MountDaemonOptions& options = mount.options;
-  MountHandover out;
-  out.cluster_file = options.cluster_file;
-  out.seeds = node_addresses(mount);
-  out.volume = options.volume;
-  out.mount_point = options.mount.mount_point;
-  out.metrics = options.metrics;
-  out.metrics.address = metrics;
-  out.metrics_address = options.metrics.is_guarded() || metrics == "off" ? "" : metrics;
-  out.cache_bytes = options.cache_bytes;
-  out.dirty_bytes = options.dirty_bytes;
-  out.reactors = options.reactors;
-  out.pinning = options.pinning;
-  out.transport = options.transport;
-  out.cache_directory = options.disk_cache.path;
-  out.disk_cache_bytes = options.disk_cache.bytes;
-  out.passthrough = options.passthrough;
-  out.kernel_tls = options.kernel_tls;
-  out.squash_root = options.squash_root;
-  out.keep_removed = options.keep_removed;
-  out.access_times = static_cast<u8>(options.access_times);
-  if (options.names) out.names = static_cast<u8>(*options.names);
-  out.page_cache = options.page_cache;
-  out.valid_ns = static_cast<u64>(options.session.entry_valid.count());
-  out.kernel_writeback = options.session.kernel_writeback;
-  out.log_file = options.log_file;
-  out.log_level = options.log_level;
-  out.pid_file = options.pid_file;
-  out.tracing = options.tracing;
-  out.recovers = options.recovers;
-  out.waits_for_users = options.waits_for_users;
-  return out;
-}
 
 void open_socket(Mount& mount) {
   Mount* at = &mount;
   mount.socket = MountSocket::open(mount.reactor.env().executor(), mount.device, [at](AskedMount asked) {
-    const bool unmounts = asked.question.unmount != UnmountRequest::none;
-    if (!is_mounted(*at) || ((asked.question.hand_over || unmounts) && !asked.may_take_over))
-      ::close(asked.connection);
-    else if (asked.question.survival)
+    const MountQuestion& question = asked.question;
+    const bool unmounts = question.unmount != UnmountRequest::none;
+    if (!is_mounted(*at) ||
+        ((question.hand_over || question.upgrade_from || unmounts) && !asked.may_take_over))
+      return (void)::close(asked.connection);
+    if (question.upgrade_from)
+      answer_upgrade(*at, asked);
+    else if (question.survival)
       answer_survival(*at, asked.connection);
-    else if (!at->session)
-      answer_while_connecting(asked);
+    else if (question.hand_over && !unmounts)
+      at->background.spawn(hand_over(*at, std::move(asked)));
+    else if (!at->session)  // a successor that has not reached the cluster yet
+      ::close(asked.connection);
     else if (unmounts)
       at->unmount_requests.spawn(accept_unmount(*at, std::move(asked)));
-    else if (!asked.question.hand_over)
-      at->background.spawn(answer_user(*at, std::move(asked)));
-    else if (at->session->stats().allows_idmap && !asked.question.supports_idmap)
-      refuse_handover(
-          asked.connection,
-          "this mount allows ID mapping, which the older release cannot serve: unmount, and mount again");
-    else if (at->passthrough && !asked.question.supports_passthrough)
-      refuse_handover(
-          asked.connection,
-          "this mount uses passthrough, which the older release cannot serve: unmount, and mount again");
-    else if (std::exchange(at->hands_over, true))
-      refuse_handover(asked.connection,
-                      "another `claudefs mount --replace` is taking this mount: wait for it");
     else
-      at->background.spawn(hand_over(*at, asked.connection));
+      at->background.spawn(answer_user(*at, std::move(asked)));
   });
 }
 

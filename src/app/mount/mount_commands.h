@@ -9,7 +9,4 @@ void open_socket(Mount& mount);
 // That may take two seconds, if somebody has connected and says nothing.
 runtime::Task<void> close_socket(Mount& mount);
 
-// The settings with which another process continues. `metrics`: where the page is now.
-MountHandover handover_of(const Mount& mount, const std::string& metrics);
-
 }  // namespace claudefs::app

@@ -6,6 +6,7 @@
 
 #include <fmt/format.h>
 
+#include "access/fuse/recovery.h"
 #include "app/mount/kernel_readahead.h"
 #include "app/mount/mount_caller.h"
 #include "app/mount/mount_commands.h"
@@ -82,10 +83,18 @@ runtime::Task<void> detach_and_close(Mount& mount, bool waits_for_users) {
 // are sent.
 void request_stop(Mount& mount, int signal) {
   log::info("mount", "unmounting", {log::kv("signal", signal)});
+  mount.stop_signal = signal;
+  mount.recovery->life().stop = signal;
   if (!mount.options.recovery)
     mount.started.set(fail(Errc::cancelled, fmt::format("ended by signal {} before it was mounted", signal)));
   if (!mount.device.empty())
     mount.unmounting.spawn(detach_and_close(mount, mount.options.waits_for_users && signal == SIGTERM));
+}
+
+// The signal may have gone to an earlier process of the mount.
+void obey_earlier_stop(Mount& mount) {
+  if (const int signal = mount.recovery->life().stop; signal != 0 && mount.stop_signal == 0)
+    request_stop(mount, signal);
 }
 
 // Another mount may have the directory. Often it is one that was just unmounted and is about to end.
@@ -119,8 +128,7 @@ void add_disk_cache(Mount& mount) {
 // The client would skip such an address, and mount the cluster file's cluster under the other one's name.
 runtime::Task<Result<void>> check_source_address(Mount& mount) {
   const MountDaemonOptions& options = mount.options;
-  if (options.taken || options.seeds.empty() ||
-      std::ranges::count(addresses_of(options.spec), options.seeds.front()) != 0)
+  if (options.seeds.empty() || std::ranges::count(addresses_of(options.spec), options.seeds.front()) != 0)
     co_return Result<void>();
   const ClusterClient source =
       connect_cluster(mount.reactor.env(), options.spec, std::vector(1, options.seeds.front()), 0s);
@@ -148,10 +156,8 @@ runtime::Task<Result<void>> find_cluster(Mount& mount) {
   if (done) co_return std::move(*done);
   co_return fail(Errc::unavailable,
                  fmt::format("the cluster does not serve within {} s: `claudefs status` says which nodes are "
-                             "missing; {}",
-                             std::chrono::duration_cast<std::chrono::seconds>(limit).count(),
-                             mount.options.taken ? "the old process keeps the mount"
-                                                 : "--timeout sets how long a mount waits"));
+                             "missing; --timeout sets how long a mount waits",
+                             std::chrono::duration_cast<std::chrono::seconds>(limit).count()));
 }
 
 // Whoever renews the certificate or the token of the page sends SIGHUP.
@@ -169,7 +175,7 @@ runtime::Task<void> read_metrics_files_again(Mount& mount) {
 runtime::Task<Result<void>> open_metrics(Mount& mount) {
   const MetricsOptions& options = mount.options.metrics;
   const Result<void> opened = co_await mount.metrics.apply(options).result();
-  if (!opened && !mount.options.taken) co_return fail(opened.error());
+  if (!opened && !mount.options.recovery) co_return fail(opened.error());
   if (!opened) log::error("mount", "the metrics have no page", {log::kv("error", opened.error().text)});
   if (options.is_guarded()) mount.background.spawn(read_metrics_files_again(mount));
   co_return Result<void>();
@@ -198,9 +204,10 @@ runtime::Task<void> wait_for_socket(Mount* mount) {
 
 runtime::Task<void> poll_recovery(Mount& mount) {
   for (;;) {
-    mount.recovery->poll(mount.session->stats());
+    mount.recovery->poll(mount.session->stats(), mount.options.failover.has_value());
+    obey_earlier_stop(mount);
     if (!mount.client->files().is_recovering())
-      save_node_addresses(mount);  // it commits, which must not happen before recover()
+      save_options(mount);  // it commits, which must not happen before recover()
     else if (mount.client->files().is_refused())
       mount.recovery->note_refusal();
     co_await mount.reactor.env().executor().sleep(mount.recovery->is_settled() ? 1s : 10ms);
@@ -223,6 +230,7 @@ runtime::Task<Result<void>> sync_for_umount8(Mount& mount) {
 void connect_session_options(Mount& mount) {
   access::fuse::SessionOptions& session = mount.options.session;
   if (!mount.sites) session.records = mount.recovery->records(0);
+  session.entry_valid = session.attributes_valid = runtime::Duration(mount.options.valid_ns);
   session.isolate_for = mount.recovery->isolate_for();
   session.page_cache = [&mount] { return wanted_page_cache(mount); };
   session.kernel_release = kernel_release();
@@ -231,7 +239,7 @@ void connect_session_options(Mount& mount) {
   session.groups_of = groups_of_thread;
   session.identity_of = identity_of_thread;
   session.job_of = job_of_thread;
-  session.is_being_killed = [](u32 thread) { return is_ending(thread).value_or(false); };
+  session.is_being_killed = is_being_killed;
   session.walk_to = [&mount](std::vector<std::string> names) {
     return start_walk(mount.options.mount, mount.device, std::move(names));
   };
@@ -292,7 +300,7 @@ runtime::Task<bool> set_readahead(Mount& mount, u64 bytes) {
 }
 
 runtime::Task<void> adapt_readahead(Mount& mount) {
-  for (data::ChunkIoStats before; !mount.device.empty() && mount.owns_session;) {
+  for (data::ChunkIoStats before; !mount.device.empty();) {
     const data::ChunkIo* chunks = mount.client->chunks();
     const data::ChunkIoStats now = chunks != nullptr ? chunks->stats() : before;
     // A new session counts from zero.
@@ -306,63 +314,69 @@ runtime::Task<void> adapt_readahead(Mount& mount) {
   }
 }
 
+Result<void> attach(Mount& mount) {
+  MountDaemonOptions& options = mount.options;
+  TRY_ASSIGN(mount.fuse, access::fuse::mount(options.mount));
+  if (const auto here = access::fuse::find_mount(options.mount.mount_point, options.mount.mount_namespace))
+    mount.device = options.number = here->device;
+  options.metrics.address = mount.metrics.address();
+  save_options(mount);
+  HeldDescriptors held = HeldDescriptors::of_mount(mount.fuse, -1, mount.device);
+  held[kHeldNamespace] = options.mount.mount_namespace;
+  if (options.logs_to_standard_error) held[kHeldStandardError] = STDERR_FILENO;
+  mount.recovery->guard(held, options.mount.mount_point);
+  return {};
+}
+
+// No successor could continue before the kernel's first request is answered.
+runtime::Task<void> announce(Mount& mount, Result<void>* outcome) {
+  while (!mount.session->stats().is_initialised || !mount.recovery->is_settled())
+    co_await mount.reactor.env().executor().sleep(mount.options.recovery ? 10ms : 1ms);
+  co_await wait_for_socket(&mount);
+  log::info("mount", mount.options.recovery ? "took over the mount" : "mounted",
+            {log::kv("volume", mount.options.volume), log::kv("at", mount.options.mount.mount_point),
+             log::kv("metrics", mount.metrics.address())});
+  if (!mount.options.on_mounted || mount.options.on_mounted()) co_return;
+  *outcome = fail(Errc::cancelled, "whoever asked for this mount has ended");
+  mount.unmounting.spawn(detach_and_close(mount, false));
+}
+
 runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
-  const std::optional<TakenMount>& taken = mount.options.taken;
-  const bool is_successor = mount.recovery->is_successor();
-  if (is_successor)
-    mount.background.spawn(reopen_metrics(mount));
-  else
-    co_await open_metrics(mount);
+  const bool is_successor = mount.options.recovery != nullptr;
   const Result<void> exports =
       mount.tracer.export_to(mount.options.tracing, settings_of(mount).files.client_name);
-  if (!exports && !is_successor) co_return exports;
-  if (taken && !is_successor) {
-    co_await say_taken(*taken);
-    mount.owns_session = true;
-    co_await mount.reactor.env().offload().run([&] { (void)wait_until_released(*taken); });
-    ::close(taken->connection);
-    co_await mount.client->files().complete_takeover();
+  if (is_successor) {
+    mount.background.spawn(reopen_metrics(mount));
+  } else {
+    co_await Result<void>(exports);
+    co_await open_metrics(mount);
+    co_await attach(mount);
   }
-  const int device = taken ? taken->device : co_await access::fuse::mount(mount.options.mount);
-  if (!is_successor) mount.fuse = ::dup(device);
-  if (taken)  // another file system may be at the first mount point by now
-    mount.device = taken->number;
-  else if (const auto here =
-               access::fuse::find_mount(mount.options.mount.mount_point, mount.options.mount.mount_namespace))
-    mount.device = here->device;
   connect_session_options(mount);
   add_passthrough(mount);
   report_mount_activity(mount);
-  create_fuse_session(mount, device);
-  if (!is_successor) {
-    if (taken) mount.session->take_over(taken->handover.kernel);
-    open_socket(mount);
-    start_watchdog(mount);
-  }
+  create_fuse_session(mount, ::dup(mount.fuse));
+  if (!is_successor) open_socket(mount);
   mount.background.spawn(poll_recovery(mount));
   mount.background.spawn(report_page_cache_fallback(mount));
+  if (is_successor || co_await set_readahead(mount, kStreamReadahead))
+    mount.background.spawn(adapt_readahead(mount));
+  Result<void> announced;
   runtime::Scope reporting(mount.reactor.env().executor());
+  reporting.spawn(announce(mount, &announced));
   if (is_successor) {
     mount.unmounting.spawn(release_waiting_commands(mount));
-    reporting.spawn(report_when_served(mount));
-  }
-  if (taken || co_await set_readahead(mount, kStreamReadahead))
-    mount.background.spawn(adapt_readahead(mount));
-  if (!is_successor) co_await wait_for_socket(&mount);
-  log::info("mount", taken ? "took over the mount" : "mounted",
-            {log::kv("volume", mount.options.volume), log::kv("at", mount.options.mount.mount_point),
-             log::kv("metrics", mount.metrics.address())});
-  if (!is_successor && mount.options.on_mounted && !mount.options.on_mounted()) {
-    (void)co_await detach(mount).result();
-    co_return fail(Errc::cancelled, "whoever asked for this mount has ended");
+    if (!mount.options.confirm_upgrade) reporting.spawn(report_when_served(mount));
+    // Not earlier: before Linux commit f8fce75fedf7, a fatal signal can free a resent request that is unread.
+    (void)access::fuse::resend_requests(mount.fuse);
   }
   const Result<void> served = co_await mount.session->run().result();
   // If the device failed, the kernel still has the mount, and no process would answer its requests.
   if (!served) (void)co_await detach(mount).result();
   mount.device.clear();
-  if (mount.owns_session)
-    mount.recovery->abort_connection();  // nobody answers any more, so a notice could wait for ever
-  co_return served;
+  if (!mount.recovery->is_settled()) mount.recovery->life().enter(MountPhase::serving);  // no way back
+  mount.recovery->abort_connection();  // nobody answers any more, so a notice could wait for ever
+  co_return served ? announced : served;
 }
 
 runtime::Task<void> report_pending_writes(Mount& mount) {
@@ -370,7 +384,7 @@ runtime::Task<void> report_pending_writes(Mount& mount) {
     co_await mount.reactor.env().executor().sleep(delay);
     log::warn("mount",
               "unmounted, but writes are not durable yet: this process stays until they are; to discard "
-              "them, kill it and its watchdog",
+              "them, kill it and its supervisor",
               {log::kv("pid", ::getpid()), log::kv("at", mount.options.mount.mount_point)});
   }
 }
@@ -415,8 +429,16 @@ runtime::Task<Result<void>> serve_mount(runtime::Reactor& reactor, MountDaemonOp
   if (mount.options.spec.enrolled) renew_certificate(mount, mount.options.cluster_file, mount.client.get());
   if (mount.options.failover && !mount.options.recovery) add_standby(mount);
   reactor.on_signal([at](int signal) { request_stop(*at, signal); });
+  const sigset_t blocked = launch_signals();
+  ::pthread_sigmask(SIG_UNBLOCK, &blocked, nullptr);
   if (mount.options.recovery) {
-    const Result<bool> serves = co_await succeed_dead_process(mount).result();
+    const Result<void> resumable = mount.recovery->check_resumable(mount.options.failover.has_value());
+    if (resumable) {
+      mount.device = mount.options.number;
+      mount.fuse = ::dup(mount.recovery->held()[kHeldDevice]);
+    }
+    obey_earlier_stop(mount);
+    const Result<bool> serves = co_await succeed_dead_process(mount, resumable).result();
     if (!serves.value_or(false)) {
       reactor.on_signal(nullptr);
       co_await mount.unmounting.join();
@@ -440,9 +462,7 @@ runtime::Task<Result<void>> serve_mount(runtime::Reactor& reactor, MountDaemonOp
   co_await mount.metrics.stop();
   co_await close_socket(mount);
   if (mount.fuse >= 0) ::close(std::exchange(mount.fuse, -1));
-  Result<void> flushed;
-  if (mount.owns_session) flushed = co_await drain_and_stop(mount).result();
-  co_await mount.unmount_requests.join();
+  const Result<void> flushed = co_await drain_and_stop(mount).result();
   if (mount.standby) co_await stop_standby(mount);
   if (mount.disk_cache) co_await mount.disk_cache->stop();
   reactor.on_signal(nullptr);

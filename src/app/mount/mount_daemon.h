@@ -2,19 +2,17 @@
 // told to stop.
 #pragma once
 
-#include <functional>
-#include <optional>
-#include <string>
-#include <vector>
-
 #include "access/fuse/mount.h"
 #include "access/fuse/session.h"
 #include "app/mount/cache_directory.h"
-#include "app/mount/handover.h"
 #include "app/mount/mount_recovery.h"
+#include "app/mount/upgrade.h"
+#include "app/process/metrics_page.h"
+#include "app/process/transport.h"
 #include "client/file_system.h"
 #include "cluster/spec.h"
-#include "runtime/reactor.h"
+#include "meta/page_cache_policy.h"
+#include "net/birth.h"
 #include "trace/exporter.h"
 
 namespace claudefs::app {
@@ -25,6 +23,13 @@ struct FailoverOptions {
   unsigned after_seconds = 30;
 };
 
+struct PassthroughSettings {
+  std::string directory;  // empty: no passthrough
+  u64 max_bytes = 0;
+  bool close_to_open = false;
+  static auto fields(auto& self) { return field_list(self.directory, self.max_bytes, self.close_to_open); }
+};
+
 struct MountDaemonOptions {
   cluster::ClusterSpec spec;
   std::string cluster_file;
@@ -33,15 +38,13 @@ struct MountDaemonOptions {
   std::optional<FailoverOptions> failover;
   access::fuse::MountOptions mount;
   access::fuse::SessionOptions session;
+  u64 valid_ns = 0;             // SessionOptions::entry_valid
   MetricsOptions metrics;       // files with absolute paths
   u64 cache_bytes = 64u << 20;  // for file content
   u64 dirty_bytes = 64u << 20;
-  unsigned reactors = 0;  // as given, for a handover
-  runtime::Pinning pinning;
-  runtime::TransportOptions transport;
+  NetworkFlags network{.shares_cores = true};
   CacheDirectory disk_cache;  // for file content, too
   PassthroughSettings passthrough;
-  bool kernel_tls = false;  // as given, for a handover
   runtime::Duration connect_within{30'000'000'000};
   bool squash_root = false;
   bool keep_removed = true;  // in the trash
@@ -49,16 +52,31 @@ struct MountDaemonOptions {
   std::optional<client::NameSync> names;            // empty: what the volume says
   std::optional<meta::PageCachePolicy> page_cache;  // likewise
   trace::ExportOptions tracing;
-  std::string log_file, log_level, pid_file;  // for a process that takes the mount over
-  std::optional<TakenMount> taken;            // from another process, instead of a new mount
-  bool recovers = true;
+  std::string log_file, log_level, pid_file;
+  bool logs_to_standard_error = false, recovers = true;
   bool waits_for_users = false;  // after SIGTERM
-  bool logs_to_standard_error = false;
-  // Set in the successor of a dead process. Then `taken` has no connection, and no device if the mount
-  // cannot continue: it only commits the pending changes.
-  std::shared_ptr<MountRecovery> recovery;
   // Returns false if the process that asked for the mount is gone, so the mount must go too.
   std::function<bool()> on_mounted;
+
+  // Of a successor.
+  std::shared_ptr<MountRecovery> recovery;
+  decltype(TakenMount::confirm) confirm_upgrade;  // empty after a crash
+  std::string number;                             // the kernel's number of the file system
+  net::Birth birth = net::Birth::none;
+  // The cluster files, for the case that they are gone by then. They hold secrets, as the process does.
+  std::string saved_spec, saved_failover_spec, failover_file;
+
+  static auto fields(auto& self) {  // RecordKind::mount: docs/formats/mount-state.md
+    auto& network = self.network;
+    return field_list(self.cluster_file, self.seeds, self.volume, self.mount.mount_point, self.number,
+                      self.birth, self.saved_spec, self.saved_failover_spec, self.failover_file,
+                      self.valid_ns, self.session.kernel_writeback, self.metrics, self.cache_bytes,
+                      self.dirty_bytes, network.reactors, network.kernel_tls, network.defaults,
+                      network.pinning.cpus, network.pinning.numa_nodes, self.disk_cache.path,
+                      self.disk_cache.bytes, self.passthrough, self.squash_root, self.keep_removed,
+                      self.access_times, self.names, self.page_cache, self.tracing, self.log_file,
+                      self.log_level, self.pid_file, self.logs_to_standard_error, self.waits_for_users);
+  }
 };
 
 // Errors: unavailable if the cluster does not serve within `connect_within`; cancelled if it was told to stop

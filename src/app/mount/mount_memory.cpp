@@ -1,5 +1,6 @@
 #include "app/mount/mount_memory.h"
 
+#include <fcntl.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -8,14 +9,15 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "base/check.h"
 #include "base/units.h"
 
 namespace claudefs::app {
 namespace {
 
-constexpr u64 kLifeBytes = 64_KiB;  // a page at least
 // Only addresses: pages exist once they are used.
 constexpr u64 kMaxMountMemory = 256_GiB, kMinMountMemory = 1_GiB;
+constexpr u64 kLifeBytes = 4_KiB, kRecordsBegin = 2_MiB;
 constexpr int kPopulateWrite = 23;  // MADV_POPULATE_WRITE, Linux 5.14
 
 u64 soft_limit(int resource) {
@@ -29,45 +31,51 @@ void populate_pages(MutableByteSpan bytes) {
 
 }  // namespace
 
-Result<std::shared_ptr<MountMemory>> MountMemory::create() {
-  const u64 bytes =
+void MountLife::enter(MountPhase next) {
+  using enum MountPhase;
+  const MountPhase last = phase.exchange(next);
+  CFS_CHECK((next == serving && last != serving) || (next == pausing && last == serving) ||
+            (next == upgrading && (last == pausing || last == starting)) ||
+            (next == restarting && last != starting));
+}
+
+Result<MountMemory> MountMemory::create(bool has_records) {
+  const u64 most =
       std::bit_floor(std::min({kMaxMountMemory, soft_limit(RLIMIT_FSIZE), soft_limit(RLIMIT_AS) / 4}));
-  if (bytes < kMinMountMemory)
+  if (most < (has_records ? kMinMountMemory : kLifeBytes))
     return fail(Errc::no_space, "`ulimit -f` must allow 1 GiB, and `ulimit -v` 4 GiB");
   const int descriptor = ::memfd_create("claudefs-recovery", MFD_CLOEXEC);
-  if (descriptor < 0) return fail_errno(errno, "memfd_create");
-  if (::fchmod(descriptor, 0600) == 0 && ::ftruncate(descriptor, static_cast<off_t>(bytes)) == 0)
-    return open(descriptor);
-  const int error = errno;
-  ::close(descriptor);
-  return fail_errno(error, "size the shared memory");
+  if (descriptor < 0 || ::fchmod(descriptor, 0600) != 0 ||
+      ::ftruncate(descriptor, static_cast<off_t>(has_records ? most : kLifeBytes)) != 0)
+    return fail_errno(errno, "make the shared memory");
+  return open(descriptor);
 }
 
-Result<std::shared_ptr<MountMemory>> MountMemory::open(int descriptor) {
+Result<MountMemory> MountMemory::open(int descriptor) {
   struct stat status{};
-  const u64 bytes = ::fstat(descriptor, &status) == 0 ? static_cast<u64>(status.st_size) : 0;
-  void* const begin = bytes < kMinMountMemory
-                          ? MAP_FAILED
-                          : ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0);
-  if (begin == MAP_FAILED) {
-    const int error = bytes < kMinMountMemory ? EINVAL : errno;
-    ::close(descriptor);
-    return fail_errno(error, "map the shared memory");
-  }
+  const bool is_memory = ::fcntl(descriptor, F_GET_SEALS) >= 0 && ::fstat(descriptor, &status) == 0;
+  const auto bytes = static_cast<std::size_t>(is_memory ? status.st_size : 0);
+  void* const begin = ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0);
+  if (begin == MAP_FAILED) return fail_errno(errno, "map the shared memory");
   (void)::madvise(begin, bytes, MADV_DONTDUMP);
-  return std::make_shared<MountMemory>(descriptor, MutableByteSpan(static_cast<std::byte*>(begin), bytes));
+  MountMemory out;
+  out.descriptor_ = descriptor;
+  out.bytes_ = {static_cast<std::byte*>(begin), bytes};
+  return out;
 }
 
-MountMemory::MountMemory(int descriptor, MutableByteSpan bytes) : descriptor_(descriptor), bytes_(bytes) {}
+MountLife& MountMemory::life() const {
+  static MountLife unshared;
+  return bytes_.empty() ? unshared : *reinterpret_cast<MountLife*>(bytes_.data());
+}
 
-// The mapping stays for the life of the process, because buffers and signal handlers may refer to it.
-MountMemory::~MountMemory() { ::close(descriptor_); }
+bool MountMemory::has_records() const { return bytes_.size() >= kMinMountMemory; }
 
 const std::shared_ptr<client::RecordStore>& MountMemory::records(unsigned site) {
-  if (records_.at(site) != nullptr) return records_[site];
-  const std::size_t share = bytes_.size() / kSites;
+  if (records_.at(site) != nullptr || !has_records()) return records_[site];
+  const std::size_t share = (bytes_.size() - kRecordsBegin) / kSites;
   client::RecordMemory memory{
-      .bytes = bytes_.subspan(site * share + kLifeBytes, share - kLifeBytes),
+      .bytes = bytes_.subspan(kRecordsBegin + site * share, share),
       .populate = populate_pages,
       .release = [](MutableByteSpan bytes) { (void)::madvise(bytes.data(), bytes.size(), MADV_REMOVE); }};
   return records_[site] = std::make_shared<client::RecordStore>(std::move(memory));

@@ -1,9 +1,6 @@
-// The memory of a mount that outlasts its process: docs/architecture/crash-recovery.md.
+// The memory that all processes of a mount share, from the mount to the unmount: docs/formats/mount-state.md.
 #pragma once
 
-#include <sys/types.h>
-
-#include <atomic>
 #include <memory>
 
 #include "base/result.h"
@@ -11,34 +8,43 @@
 
 namespace claudefs::app {
 
-// What the processes of one mount tell their successors.
-struct MountLife {
-  std::atomic<pid_t> process;
-  std::atomic<u64> watchdogs;  // counts them
-  std::atomic<u64> watchdog;   // the number of the only one whose successor may continue
-  std::atomic<int> fault;      // the signal with which `process` has crashed; 0: none
-  std::atomic<u64> restarts;
-  std::atomic<u32> failed_restarts, crashes;  // both in a row
+enum class MountPhase : u32 {
+  starting = 0,  // no supervisor acts yet
+  serving = 1,
+  pausing = 2,     // for an upgrade
+  upgrading = 3,   // a new executable has the mount, and the supervisor still has the old one
+  restarting = 4,  // until a successor has answered the resent requests
 };
 
+struct MountLife {
+  static constexpr u32 kMaxFailedRestarts = 20;  // then the mount ends
+  void enter(MountPhase next);                   // checks the transition
+
+  std::atomic<MountPhase> phase;
+  std::atomic<u32> supervisor, last_supervisor;  // numbers; only the first may start a successor
+  std::atomic<int> server;                       // its process ID, as the supervisor sees it; 0: unknown
+  std::atomic<int> stop, fault;                  // signals that asked for an unmount, and crashed the server
+  std::atomic<u32> restarts, failed_restarts, crashes;  // the last two in a row
+  std::atomic<bool> has_upgrade_failed;
+};
+static_assert(sizeof(MountLife) == 40);
+
+// The descriptor and the mapping stay for the life of the process, because buffers may refer to them.
 class MountMemory {
  public:
   static constexpr unsigned kSites = 2;  // a mount with --failover has a client for each
 
-  static Result<std::shared_ptr<MountMemory>> create();
-  static Result<std::shared_ptr<MountMemory>> open(int descriptor);  // and owns it
-  MountMemory(int descriptor, MutableByteSpan bytes);
-  ~MountMemory();
-  MountMemory(const MountMemory&) = delete;
-  MountMemory& operator=(const MountMemory&) = delete;
+  static Result<MountMemory> create(bool has_records);
+  static Result<MountMemory> open(int descriptor);
 
-  int descriptor() const { return descriptor_; }
-  MountLife& life() const { return *reinterpret_cast<MountLife*>(bytes_.data()); }
-  // The first call loads them, so no earlier process may run any more.
+  int descriptor() const { return descriptor_; }  // -1: nothing is shared
+  MountLife& life() const;
+  bool has_records() const;
+  // Null without records. The first call loads them, so no earlier process may use them any more.
   const std::shared_ptr<client::RecordStore>& records(unsigned site);
 
  private:
-  int descriptor_;
+  int descriptor_ = -1;
   MutableByteSpan bytes_;
   std::array<std::shared_ptr<client::RecordStore>, kSites> records_;
 };

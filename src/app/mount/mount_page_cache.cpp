@@ -13,7 +13,7 @@ meta::PageCachePolicy wanted_page_cache_policy(const Mount& mount) {
 std::optional<meta::PageCachePolicy> page_cache_in_use(const Mount& mount) {
   if (!mount.session) return std::nullopt;
   const access::fuse::SessionStats stats = mount.session->stats();
-  const bool knows_kernel = mount.options.taken ? !stats.is_recovering : stats.requests != 0;
+  const bool knows_kernel = mount.options.recovery ? !stats.is_recovering : stats.requests != 0;
   if (!knows_kernel) return std::nullopt;
   return stats.maps_direct_descriptors ? wanted_page_cache_policy(mount) : meta::PageCachePolicy::all;
 }

@@ -2,262 +2,213 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <sys/prctl.h>
 #include <unistd.h>
 
-#include <algorithm>
-#include <cerrno>
 #include <csignal>
-#include <cstring>
-#include <filesystem>
 #include <fstream>
-#include <sstream>
 
+#include "access/fuse/recovery.h"
 #include "app/process/signals.h"
 #include "base/log.h"
 #include "manage/local/hardware.h"
-#include "wire/codec.h"
 
 namespace claudefs::app {
 namespace {
 
 using namespace std::chrono_literals;
 
-constexpr u32 kMaxFailedRestarts = 20, kMaxCrashes = 10;
-constexpr u32 kAttemptsToCommit = 3;  // after that, without the kernel
+constexpr u32 kMaxCrashes = 10;
 constexpr runtime::Duration kHealthyAfter = 30s;
-constexpr runtime::Duration kThreadsEndWithin = 10s;
 constexpr runtime::Duration kFirstIsolation = 100ms;
-
-// A thread of a killed process may be within a read of /dev/fuse. One that sleeps in its exit, or on a lock
-// of the kernel, touches neither requests nor records any more.
-bool may_still_act(const std::filesystem::path& thread) {
-  constexpr unsigned long kExiting = 0x4, kSignaled = 0x400;  // PF_EXITING and PF_SIGNALED
-  std::string line;
-  std::getline(std::ifstream(thread / "stat"), line);
-  std::istringstream fields(line.substr(std::min(line.rfind(')') + 1, line.size())));
-  char state = 'X';
-  long skipped = 0;
-  unsigned long flags = 0;
-  fields >> state >> skipped >> skipped >> skipped >> skipped >> skipped >> flags;
-  return state == 'R' || (state == 'S' && (flags & (kExiting | kSignaled)) == 0);
-}
-
-// Its exit may wait for the answer to a request, so this cannot wait for that.
-void wait_for_threads(pid_t process) {
-  const auto deadline = std::chrono::steady_clock::now() + kThreadsEndWithin;
-  while (process != 0 && process != ::getpid() && std::chrono::steady_clock::now() < deadline) {
-    std::error_code gone;
-    std::filesystem::directory_iterator thread(fmt::format("/proc/{}/task", process), gone);
-    while (!gone && thread != std::filesystem::directory_iterator() && !may_still_act(*thread))
-      thread.increment(gone);
-    if (gone || thread == std::filesystem::directory_iterator()) return;
-    std::this_thread::sleep_for(500us);
-  }
-}
-
-int inherited_descriptor(int number) { return ::fcntl(number, F_SETFD, FD_CLOEXEC) == 0 ? number : -1; }
-
-// The watchdog knows the executable only as /proc/self/fd/N.
-void restore_process_name() {
-  constexpr std::string_view kName = "claudefs";
-  ::prctl(PR_SET_NAME, kName.data());
-  const std::span argument(program_invocation_name, std::strlen(program_invocation_name));
-  if (argument.size() < kName.size()) return;
-  std::ranges::fill(argument, ' ');
-  std::ranges::copy(kName, argument.end() - std::ssize(kName));
-}
 
 }  // namespace
 
-std::shared_ptr<MountRecovery> MountRecovery::create(std::string why_off) {
+std::shared_ptr<MountRecovery> MountRecovery::create(bool recovers) {
   auto out = std::make_shared<MountRecovery>();
-  out->why_off_ = std::move(why_off);
-  if (!out->why_off_.empty()) return out;
-  if (Result<std::shared_ptr<MountMemory>> memory = MountMemory::create()) {
-    out->memory_ = std::move(*memory);
-    out->memory_->life().process = ::getpid();
-    note_faults_in(&out->memory_->life().fault);
-  } else {
-    out->why_off_ = memory.error().text;
+  Result<MountMemory> memory = MountMemory::create(recovers);
+  out->why_off_ = !recovers ? "the mount has the option recovery=off" : memory ? "" : memory.error().text;
+  if (!memory) {
     log::warn("mount", "the mount will not survive the death of its process",
-              {log::kv("why", out->why_off_)});
+              {log::kv("why", memory.error().text)});
+    memory = MountMemory::create(false);
   }
+  if (memory) out->memory_ = *memory;
   return out;
 }
 
-Result<std::shared_ptr<MountRecovery>> MountRecovery::succeed(const std::string& caller,
+Result<std::shared_ptr<MountRecovery>> MountRecovery::succeed(const HeldDescriptors& held, pid_t supervisor,
                                                               const std::string& mount_point) {
   auto out = std::make_shared<MountRecovery>();
-  // All before anything else is opened, because a number may be unused.
-  const int device = inherited_descriptor(kHeldDevice), abort_file = inherited_descriptor(kHeldAbortFile);
-  out->mount_namespace_ = inherited_descriptor(kHeldNamespace);
-  if (::fcntl(kHeldMemory, F_GET_SEALS) < 0)
-    return fail(Errc::invalid_argument, "--recover is for a mount's own watchdog");
-  TRY_ASSIGN(out->memory_, MountMemory::open(inherited_descriptor(kHeldMemory)));
-  ::close(kHeldProgram);
-  MountLife& life = out->memory_->life();
-  pid_t watchdog = 0;
-  char colon = 0;
-  u64 number = 0;
-  if (!(std::istringstream(caller) >> watchdog >> colon >> number) || life.watchdog != number) return nullptr;
-  restore_process_name();
-  wait_for_threads(life.process);
-  life.process = ::getpid();
-  ++life.restarts;
-  ++life.failed_restarts;
-  const int fault = life.fault.exchange(0);
-  life.crashes = fault == 0 ? 0 : life.crashes + 1;
-  note_faults_in(&life.fault);
-  out->last_signal_ = fault == 0 ? SIGKILL : fault;
-  out->is_successor_ = true;
-  out->is_settled_ = false;
-  out->device_ = device;
-  out->abort_file_ = abort_file;
-  if (life.crashes >= kMaxCrashes)
-    life.failed_restarts = std::max<u32>(life.failed_restarts, kMaxFailedRestarts);
-  out->has_given_up_ = life.failed_restarts >= kMaxFailedRestarts;
-  out->saved_.settings.mount_point = mount_point;
-  out->saved_.logs_to_standard_error = true;  // it is /dev/null otherwise
-  if (life.failed_restarts < kMaxFailedRestarts + kAttemptsToCommit) {
-    // Nothing may end the connection here, since the old watchdog will try again.
-    if (const Result<void> guarded = out->start_watchdog(device); !guarded) {
-      out->abort_file_ = -1;
-      return fail(guarded.error());
-    }
+  TRY_ASSIGN(out->memory_, MountMemory::open(held[kHeldMemory]));
+  MountLife& life = out->life();
+  if (life.phase == MountPhase::restarting) {
+    ++life.restarts;
+    ++life.failed_restarts;
+    const int fault = life.fault.exchange(0);
+    out->last_signal_ = fault == 0 ? SIGKILL : fault;
+    life.crashes = fault == 0 ? 0 : life.crashes + 1;
+    if (life.crashes >= kMaxCrashes)
+      life.failed_restarts = std::max<u32>(life.failed_restarts, MountLife::kMaxFailedRestarts);
   } else {
-    life.watchdog = 0;
+    life.restarts = life.failed_restarts = life.crashes = 0;
   }
-  if (::getppid() == watchdog) ::kill(watchdog, SIGKILL);
-  if (out->has_given_up_) out->abort_connection();
+  note_faults_in(&life.fault);
+  // No earlier error may end the connection, since the supervisor will try again.
+  if (held[kHeldLink] >= 0) {
+    TRY_ASSIGN(out->supervisor_, SupervisorLink::start(held, life.supervisor, mount_point, supervisor));
+    ::dup2(STDOUT_FILENO, held[kHeldLink]);  // only the link's thread may hold it
+  }
+  out->held_ = held;
+  out->held_[kHeldLink] = -1;
+  out->mount_point_ = mount_point;
+  if (!out->supervisor_) TRY(out->start_supervisor());
+  if (out->has_given_up()) out->abort_connection();
   for (unsigned site = 0; site < MountMemory::kSites; ++site)
     out->has_pending_changes_ |= client::has_pending_changes(*out->records(site));
   std::vector<client::RecordStore::Found> found = out->records(0)->take(client::RecordKind::mount);
   if (found.empty())
     return fail(Errc::corrupt, "the settings of the mount are damaged; pending changes are lost");
-  TRY_ASSIGN(out->saved_, wire::decode<SavedMount>(found.back().body));
-  out->saved_record_ = std::move(found.back().record);
+  out->options_ = found.back().body;
+  out->options_record_ = std::move(found.back().record);
   return out;
 }
 
+// After a failed upgrade, the link closes only with this process, and the supervisor starts the old
+// executable.
 MountRecovery::~MountRecovery() {
-  watchdog_.reset();
+  if (life().phase == MountPhase::upgrading) (void)supervisor_.release();
+  supervisor_.reset();
   abort_connection();
-  if (abort_file_ >= 0) ::close(abort_file_);
+  note_faults_in(nullptr);
 }
 
-std::shared_ptr<client::RecordStore> MountRecovery::records(unsigned site) const {
-  return memory_ ? memory_->records(site) : nullptr;
+bool MountRecovery::save_options(Buffer options) {
+  if (options.text() == options_.text()) return false;
+  options_ = std::move(options);
+  options_record_ = records(0)->put(client::RecordKind::mount, options_);
+  return true;
 }
 
-void MountRecovery::save(SavedMount saved) {
-  saved_ = std::move(saved);
-  if (memory_) saved_record_ = records(0)->put(client::RecordKind::mount, wire::encode(saved_));
-}
-
-// The new one first, so that there is always one.
-Result<void> MountRecovery::start_watchdog(int device) {
-  TRY_ASSIGN(watchdog_, MountWatchdog::start({memory_, memory_ ? device : -1, abort_file_, mount_namespace_,
-                                              saved_.logs_to_standard_error, saved_.settings.mount_point}));
-  watchdogs_replaced_ = 0;
+// With this process's executable. The new one first, so that there is always one.
+Result<void> MountRecovery::start_supervisor() {
+  if (held_[kHeldMemory] < 0) return fail(Errc::no_space, why_off_);
+  // The file itself, because an upgrade may replace the one at its path.
+  ::close(std::exchange(held_[kHeldProgram], ::open("/proc/self/exe", O_PATH | O_CLOEXEC)));
+  const u32 number = ++life().last_supervisor;
+  TRY_ASSIGN(std::unique_ptr<SupervisorLink> started, SupervisorLink::start(held_, number, mount_point_));
+  life().server = ::getpid();
+  life().supervisor = number;
+  supervisor_ = std::move(started);
   return {};
 }
 
-void MountRecovery::guard(int device, int mount_namespace) {
-  mount_namespace_ = mount_namespace;
-  const Result<int> abort_file = open_abort_file(saved_.number);
-  abort_file_ = abort_file.value_or(-1);
-  Result<void> started = abort_file || memory_ ? start_watchdog(device) : fail(abort_file.error());
-  if (started) return;
-  why_off_ = started.error().text;
+void MountRecovery::guard(HeldDescriptors held, const std::string& mount_point) {
+  held_ = held;
+  held_[kHeldMemory] = memory_.descriptor();
+  held_[kHeldDevice] = memory_.has_records() ? ::dup(held[kHeldDevice]) : -1;
+  mount_point_ = mount_point;
+  const Result<void> started = start_supervisor();
+  life().enter(MountPhase::serving);
+  note_faults_in(&life().fault);
+  if (!started) why_off_ = started.error().text;
+  if (started && (held[kHeldAbortFile] >= 0 || memory_.has_records())) return;
   log::warn("mount",
-            "there is no watchdog: if this process dies, programs may hang until root runs `claudefs "
+            "there is no supervisor: if this process dies, programs may hang until root runs `claudefs "
             "umount --force`",
-            {log::kv("error", started.error().text)});
+            {log::kv("error", started ? "root must run `mount -t fusectl none /sys/fs/fuse/connections`"
+                                      : started.error().text)});
 }
 
-void MountRecovery::dismiss() {
-  watchdog_.reset();
-  if (abort_file_ >= 0) ::close(std::exchange(abort_file_, -1));
+int MountRecovery::open_upgrades() {
+  const pid_t pid = supervisor_ ? supervisor_->pid() : 0;
+  if (pid > 0) ::kill(pid, SIGCONT);  // somebody may have stopped it
+  return pid > 0 ? held_[kHeldUpgradesOut] : -1;
+}
+
+void MountRecovery::leave_to(int connection, pid_t next) {
+  records(0)->freeze();
+  life().enter(MountPhase::upgrading);
+  life().server = next;
+  supervisor_->leave_to(connection);
 }
 
 // Without the abort file, the connection ends with its last descriptor.
 void MountRecovery::abort_connection() {
-  if (device_ >= 0) ::close(std::exchange(device_, -1));
-  if (abort_file_ >= 0)
-    (void)!::write(abort_file_, "1", 1);
-  else if (watchdog_ && !start_watchdog(-1))
-    watchdog_.reset();
+  if (life().phase == MountPhase::starting || life().phase == MountPhase::upgrading) return;
+  const bool had_device = ::close(std::exchange(held_[kHeldDevice], -1)) == 0;
+  if (held_[kHeldAbortFile] >= 0)
+    (void)!::write(held_[kHeldAbortFile], "1", 1);
+  else if (supervisor_ && had_device)
+    (void)start_supervisor();
 }
 
 void MountRecovery::note_refusal() {
   constexpr auto kAbortRefusedAfter = 30s, kRefusalGapMax = 10s;
   const auto now = std::chrono::steady_clock::now();
   if (now - std::exchange(last_refusal_, now) > kRefusalGapMax) first_refusal_ = now;
-  if (now - first_refusal_ < kAbortRefusedAfter || std::exchange(has_given_up_, true)) return;
+  if (now - first_refusal_ < kAbortRefusedAfter || has_given_up()) return;
+  if (life().phase == MountPhase::upgrading) ::_exit(1);  // the old executable may be admitted
+  life().failed_restarts = MountLife::kMaxFailedRestarts;
   log::error("mount",
              "the cluster refuses the mount's new process, so the mount ends: check this client's rights "
              "and release, unmount, and mount again");
   abort_connection();
 }
 
-Result<int> MountRecovery::take_device() {
-  if (has_given_up_) return fail(Errc::io_error, "its restarts have failed repeatedly");
-  pollfd device{.fd = device_, .events = 0, .revents = 0};
-  was_unmounted_ = device_ < 0 || ::poll(&device, 1, 0) != 0;
-  if (was_unmounted_) return fail(Errc::connection_lost, "it is unmounted");
-  if (!saved_.failover_file.empty()) return fail(Errc::unsupported, "it has --failover");
-  if (access::fuse::was_over_uring(*records(0)))
-    return fail(Errc::unsupported, "its requests come over io_uring");
-  TRY(access::fuse::resend_requests(device_));
-  return std::exchange(device_, -1);
+Result<void> MountRecovery::check_resumable(bool has_failover) {
+  if (has_given_up()) return fail(Errc::io_error, "its restarts have failed repeatedly");
+  pollfd device{.fd = held_[kHeldDevice], .events = 0, .revents = 0};
+  if (device.fd < 0 || ::poll(&device, 1, 0) != 0) return fail(Errc::connection_lost, "it is unmounted");
+  if (has_failover) return fail(Errc::unsupported, "it has --failover");
+  return access::fuse::check_resumable(*records(0));
 }
 
 // One crash may have any cause. After the next, a request that takes long to crash gets ever more time.
 runtime::Duration MountRecovery::isolate_for() const {
-  const u32 crashes = memory_ ? memory_->life().crashes.load() : 0;
+  const u32 crashes = life().crashes;
   return crashes < 2 ? 0ms : kFirstIsolation * (1 << std::min<u32>(crashes - 2, 6));
 }
 
 void MountRecovery::note_progress() {
-  if (memory_ && !has_given_up_) memory_->life().failed_restarts = 0;
+  if (!has_given_up()) life().failed_restarts = 0;
 }
 
-void MountRecovery::poll(const access::fuse::SessionStats& session) {
-  if (watchdog_ && std::exchange(watchdogs_replaced_, watchdog_->replaced()) != watchdog_->replaced())
-    log::warn("mount", "the mount's watchdog was killed, and another one runs now");
-  if (!memory_) return;
-  for (unsigned site = 0; site < (saved_.failover_file.empty() ? 1 : MountMemory::kSites); ++site)
-    records(site)->trim();
+void MountRecovery::poll(const access::fuse::SessionStats& session, bool has_failover) {
+  if (supervisor_ && supervisor_->take_deaths() != 0)
+    log::warn("mount", "the mount's supervisor was killed, and another one runs now");
+  if (!memory_.has_records()) return;
+  for (unsigned site = 0; site < (has_failover ? MountMemory::kSites : 1); ++site) records(site)->trim();
   const runtime::Duration lived = std::chrono::steady_clock::now() - began_;
-  if (lived >= kHealthyAfter) memory_->life().crashes = 0;
+  if (lived >= kHealthyAfter) life().crashes = 0;
   if (lived >= kHealthyAfter) note_progress();
-  if (is_settled_ || session.is_recovering) return;
+  if (is_settled() || session.is_recovering) return;
   if (pause_ == 0ns) {
     pause_ = lived;
-    log::warn("mount", "the mount's process had died, and this one serves it now",
-              {log::kv("signal", last_signal_), log::kv("restarts", memory_->life().restarts.load()),
-               log::kv("ms", pause_ / 1ms)});
-  } else if (!session.has_resent_requests) {  // they were read after the first call at the latest
-    is_settled_ = true;
+    if (last_signal_ != 0)
+      log::warn("mount", "the mount's process had died, and this one serves it now",
+                {log::kv("signal", last_signal_), log::kv("restarts", life().restarts.load()),
+                 log::kv("ms", pause_ / 1ms)});
+  } else if (!session.has_resent_requests) {  // they were read after the first call
+    if (life().phase == MountPhase::upgrading && !start_supervisor()) return;
+    life().enter(MountPhase::serving);
     note_progress();
   }
 }
 
-bool MountRecovery::can_oom_kill_watchdog() const {
-  if (!memory_ || !watchdog_ || !manage::is_in_oom_group()) return false;
+bool MountRecovery::can_oom_kill_supervisor() const {
+  if (!can_restart() || !manage::is_in_oom_group()) return false;
   int adjustment = 0;
-  std::ifstream(fmt::format("/proc/{}/oom_score_adj", watchdog_->pid())) >> adjustment;
+  std::ifstream(fmt::format("/proc/{}/oom_score_adj", supervisor_->pid())) >> adjustment;
   return adjustment != -1000;
 }
 
-MountRecovery::Status MountRecovery::status(const access::fuse::SessionStats& session) const {
-  Status out{Survival::changes, {}, memory_ ? memory_->life().restarts.load() : 0, last_signal_, pause_};
-  for (unsigned site = 0; memory_ && site < (saved_.failover_file.empty() ? 1 : MountMemory::kSites); ++site)
+MountRecovery::Status MountRecovery::status(const access::fuse::SessionStats& session, bool has_failover) {
+  Status out{Survival::changes, {}, life().restarts, last_signal_, last_signal_ == 0 ? 0ns : pause_};
+  for (unsigned site = 0; memory_.has_records() && site < (has_failover ? MountMemory::kSites : 1); ++site)
     out.memory_bytes += records(site)->used_bytes();
   if (!why_off_.empty())
     out.why = why_off_, out.survives = Survival::nothing;
-  else if (!saved_.failover_file.empty())
+  else if (has_failover)
     out.why = "the mount has --failover";
   else if (session.over_uring)
     out.why = "requests come over io_uring; mount with -o uring=off";

@@ -6,7 +6,6 @@
 
 #include "app/mount/client_metrics.h"
 #include "app/mount/mount_budgets.h"
-#include "app/mount/mount_commands.h"
 #include "app/mount/mount_page_cache.h"
 #include "app/mount/unmount_sync.h"
 #include "app/process/process.h"
@@ -34,17 +33,6 @@ Result<net::Credentials> issue_for_page(const MountDaemonOptions& options) {
       .issue_for_hosts({address.substr(0, address.rfind(':')), host_name(), "localhost"});
 }
 
-// With --failover, the current client may be that of the second site.
-bool is_at_first_site(const Mount& mount) {
-  return mount.client->files().options().records == mount.recovery->records(0);
-}
-
-void save_settings(Mount& mount, SavedMount saved) {
-  mount.recovery->save(std::move(saved));
-  mount.client->files().commit_records();
-  if (const auto records = mount.recovery->records(0); records && !is_at_first_site(mount)) records->commit();
-}
-
 }  // namespace
 
 client::ClusterMount::Settings settings_of(const Mount& mount) {
@@ -52,7 +40,7 @@ client::ClusterMount::Settings settings_of(const Mount& mount) {
   client::ClusterMount::Settings out;
   out.identity = identity_of(options.spec, NodeId{});
   out.seeds = options.seeds;
-  out.routing.knows_cluster = options.taken.has_value();
+  out.routing.knows_cluster = options.recovery != nullptr;
   out.connect_within = options.connect_within;
   out.patience = kForever;
   out.chunks.cache_bytes = options.cache_bytes;
@@ -69,8 +57,7 @@ client::ClusterMount::Settings settings_of(const Mount& mount) {
   out.files.access_times = options.access_times;
   out.files.names = options.names;
   out.files.records = mount.recovery->records(0);
-  if (options.taken) out.session_birth = options.taken->handover.birth;
-  if (options.taken && !options.recovery) out.goes_on = options.taken->handover.files;
+  out.session_birth = options.birth;
   return out;
 }
 
@@ -91,9 +78,10 @@ void set_mount_patience(Mount& mount, runtime::Duration patience) {
 }
 
 MountRecovery::Status recovery_status(const Mount& mount) {
-  // A successor that does not serve yet has had the kernel resend.
-  return mount.recovery->status(mount.session ? mount.session->stats()
-                                              : access::fuse::SessionStats{.can_resend = true});
+  // A successor that does not serve yet has found that the kernel can resend.
+  return mount.recovery->status(
+      mount.session ? mount.session->stats() : access::fuse::SessionStats{.can_resend = true},
+      mount.options.failover.has_value());
 }
 
 MetricsPage::Parts metrics_parts(Mount& mount) {
@@ -114,36 +102,21 @@ MetricsPage::Parts metrics_parts(Mount& mount) {
   return {mount.reactor.env(), collect, "", [at] { return issue_for_page(at->options); }, true};
 }
 
-void start_watchdog(Mount& mount) {
-  const MountDaemonOptions& options = mount.options;
-  SavedMount saved{.settings = handover_of(mount, mount.metrics.address()),
-                   .number = mount.device,
-                   .spec = cluster::format_spec(options.spec),
-                   .logs_to_standard_error = options.logs_to_standard_error};
-  if (options.failover) {
-    saved.failover_spec = cluster::format_spec(options.failover->spec);
-    saved.failover_file = options.failover->cluster_file;
+void save_options(Mount& mount) {
+  MountDaemonOptions& options = mount.options;
+  const std::shared_ptr<client::RecordStore> records = mount.recovery->records(0);
+  if (!records) return;
+  // With --failover, the current client may be that of the second site.
+  const bool is_at_first_site = mount.client->files().options().records == records;
+  if (is_at_first_site) {
+    options.seeds.clear();
+    for (const cluster::NodeView& node : mount.client->router().map().nodes)
+      options.seeds.push_back(node.address);
+    options.birth = mount.client->rpc().birth();
   }
-  if (is_at_first_site(mount)) saved.settings.birth = mount.client->rpc().birth();
-  saved.settings.allows_idmap = options.session.allow_idmap;
-  save_settings(mount, std::move(saved));
-  mount.recovery->guard(mount.fuse, options.mount.mount_namespace);
-}
-
-std::vector<std::string> node_addresses(const Mount& mount) {
-  if (const auto& saved = mount.recovery->saved().settings.seeds; !is_at_first_site(mount))
-    return saved.empty() ? mount.options.seeds : saved;
-  std::vector<std::string> out;
-  for (const cluster::NodeView& node : mount.client->router().map().nodes) out.push_back(node.address);
-  return out;
-}
-
-void save_node_addresses(Mount& mount) {
-  std::vector<std::string> addresses = node_addresses(mount);
-  if (addresses == mount.recovery->saved().settings.seeds) return;
-  SavedMount saved = mount.recovery->saved();
-  saved.settings.seeds = std::move(addresses);
-  save_settings(mount, std::move(saved));
+  if (!mount.recovery->save_options(wire::encode(options))) return;
+  mount.client->files().commit_records();
+  if (!is_at_first_site) records->commit();
 }
 
 bool is_mounted(const Mount& mount) {

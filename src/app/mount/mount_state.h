@@ -22,9 +22,7 @@ struct Mount {
   runtime::Reactor& reactor;
   MountDaemonOptions options;
   std::shared_ptr<MountRecovery> recovery =
-      options.recovery
-          ? options.recovery
-          : MountRecovery::create(options.recovers ? "" : "the mount has the option recovery=off");
+      options.recovery ? options.recovery : MountRecovery::create(options.recovers);
   MountTracer tracer{reactor.env()};
   std::unique_ptr<data::DiskCache> disk_cache;
   std::unique_ptr<objects::SignedGets> signed_gets;
@@ -39,12 +37,9 @@ struct Mount {
   // The kernel's number of the file system that this process serves; empty before and after that. The kernel
   // reuses the number for the next mount as soon as this one is gone.
   std::string device;
-  int fuse = -1;  // another descriptor of the same /dev/fuse, to hand over
-  bool owns_session =
-      !options.taken || options.recovery;  // else another process does, and this one must not end it
-  bool hands_over = false;
-  bool has_failed = false;  // a successor has ended a mount that was still mounted
-  bool abandoned = false;   // by `umount --force`: writes that cannot be committed are dropped
+  int fuse = -1;           // another descriptor of the same /dev/fuse
+  int stop_signal = 0;     // that this process has obeyed
+  bool abandoned = false;  // by `umount --force`: writes that cannot be committed are dropped
   std::unique_ptr<MountSocket> socket;
   std::unique_ptr<MountSocket> successor_socket;  // see successor_socket_name()
   std::vector<int> waiting_commands;              // its connections
@@ -72,17 +67,16 @@ client::ClusterMount::Settings settings_of(const Mount& mount);
 client::ClusterMount::Settings standby_settings_of(const Mount& mount);
 void set_mount_patience(Mount& mount, runtime::Duration patience);
 MountRecovery::Status recovery_status(const Mount& mount);
-void start_watchdog(Mount& mount);
-// Of the first site, as they are now: the nodes that the mount began with may all have been replaced.
-std::vector<std::string> node_addresses(const Mount& mount);
-void save_node_addresses(Mount& mount);  // for a successor
+// Commits the options for a successor, with the addresses that the first site's nodes have now. Those that
+// the mount began with may all have been replaced.
+void save_options(Mount& mount);
 
 // False as soon as the kernel has unmounted it. The next mount may then have the same number.
 bool is_mounted(const Mount& mount);
 
 // Includes the changes that wait for a site which the mount has left.
 runtime::Task<Result<void>> sync_mount(Mount& mount);
-// The next unmount or handover reports it.
+// The next unmount reports it.
 void keep_unreported(Mount& mount, const Result<void>& synced);
 
 }  // namespace claudefs::app

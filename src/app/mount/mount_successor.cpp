@@ -2,8 +2,10 @@
 
 #include <unistd.h>
 
+#include "access/fuse/recovery.h"
 #include "app/mount/mount_commands.h"
 #include "app/mount/restart_report.h"
+#include "app/mount/thread_states.h"
 #include "app/mount/unmount_sync.h"
 #include "base/log.h"
 
@@ -13,8 +15,7 @@ namespace {
 using namespace std::chrono_literals;
 
 void open_successor_socket(Mount& mount) {
-  const std::string name =
-      successor_socket_name(mount.options.taken->number, mount.options.mount.mount_point);
+  const std::string name = successor_socket_name(mount.options.number, mount.options.mount.mount_point);
   mount.successor_socket =
       MountSocket::open(mount.reactor.env().executor(), name, [at = &mount](AskedMount asked) {
         if (!asked.may_take_over || at->session) return (void)::close(asked.connection);
@@ -43,8 +44,10 @@ runtime::Task<void> reconnect(Mount& mount, client::ClusterMount* client,
   for (;;) {
     Result<void> started = co_await client->start().result();
     const Errc code = started ? Errc::ok : started.error().code;
-    if (code == Errc::access_denied || code == Errc::wrong_version) mount.recovery->note_refusal();
-    if (started || code == Errc::wrong_cluster || code == Errc::not_found || code == Errc::stale) {
+    const bool is_refused = code == Errc::access_denied || code == Errc::wrong_version;
+    if (is_refused) mount.recovery->note_refusal();
+    if (started || (is_refused && mount.options.confirm_upgrade) || code == Errc::wrong_cluster ||
+        code == Errc::not_found || code == Errc::stale) {
       done->set(std::move(started));
       co_return;
     }
@@ -72,6 +75,27 @@ runtime::Task<Result<void>> wait_for_cluster(Mount& mount, client::ClusterMount*
   }
 }
 
+// Most successors connect at once, and then the kernel resends only to their session.
+runtime::Task<void> release_killed_until(Mount& mount, runtime::Event* connected) {
+  runtime::Env& env = mount.reactor.env();
+  if (co_await connected->wait_until(env.now() + 500ms) || !is_mounted(mount)) co_return;
+  // An older release may serve again, and must find its requests as it has left them.
+  if (mount.recovery->life().phase == MountPhase::starting || !access::fuse::resend_requests(mount.fuse))
+    co_return;
+  std::unique_ptr<runtime::PacketDevice> device = mount.reactor.packet_device(::dup(mount.fuse));
+  co_await access::fuse::release_killed_programs(env, std::move(device), is_being_killed, connected);
+}
+
+runtime::Task<Result<void>> connect_mounted(Mount& mount) {
+  runtime::Event connected(mount.reactor.env().executor());
+  runtime::Scope releasing(mount.reactor.env().executor());
+  releasing.spawn(release_killed_until(mount, &connected));
+  const Result<void> outcome = co_await wait_for_cluster(mount, mount.client.get()).result();
+  connected.set();
+  co_await releasing.join();
+  co_return outcome;
+}
+
 runtime::Task<void> recover_without_kernel(client::ClusterMount* client, runtime::Event* done) {
   if (client->files().is_recovering()) co_await client->files().recover();
   done->set();
@@ -83,8 +107,8 @@ runtime::Task<void> report_end(Mount& mount, client::ClusterMount* client, runti
 }
 
 // For a mount that cannot continue. Also gives back the locks and leases of its session.
-runtime::Task<Result<void>> commit_what_is_left(Mount& mount, client::ClusterMount* client,
-                                                bool is_connected) {
+runtime::Task<Result<void>> commit_what_is_left(Mount& mount, client::ClusterMount* client, bool is_connected,
+                                                bool has_failed) {
   runtime::Env& env = mount.reactor.env();
   if (!is_connected) co_await wait_for_cluster(mount, client);
   runtime::Event recovered(env.executor());
@@ -94,7 +118,7 @@ runtime::Task<Result<void>> commit_what_is_left(Mount& mount, client::ClusterMou
     if (mount.abandoned || !mount.recovery->has_pending_changes())
       co_return fail(Errc::cancelled, "it was unmounted before the cluster answered");
   co_await sync_until_durable(env, client->files(), &mount.abandoned);
-  if (mount.has_failed && !mount.abandoned) {
+  if (has_failed && !mount.abandoned) {
     runtime::Event reported(env.executor());
     runtime::Scope reporting(env.executor());
     reporting.spawn(report_end(mount, client, &reported));
@@ -103,9 +127,9 @@ runtime::Task<Result<void>> commit_what_is_left(Mount& mount, client::ClusterMou
   co_return co_await client->stop().result();
 }
 
-runtime::Task<Result<void>> end_after_crash(Mount& mount, bool is_connected) {
+runtime::Task<Result<void>> end_after_crash(Mount& mount, bool is_connected, bool has_failed) {
+  co_await close_socket(mount);  // the next mount may get this number
   mount.recovery->abort_connection();
-  if (const int device = mount.options.taken->device; device >= 0) ::close(device);
   if (mount.fuse >= 0) ::close(std::exchange(mount.fuse, -1));
   mount.device.clear();
   std::vector<runtime::Task<Result<void>>> sites;
@@ -113,10 +137,10 @@ runtime::Task<Result<void>> end_after_crash(Mount& mount, bool is_connected) {
     return !mount.recovery->records(site)->found(client::RecordKind::session).empty();
   };
   if (is_connected || is_used(0))
-    sites.push_back(commit_what_is_left(mount, mount.client.get(), is_connected));
+    sites.push_back(commit_what_is_left(mount, mount.client.get(), is_connected, has_failed));
   if (mount.options.failover && is_used(1)) {
     mount.standby = std::make_unique<client::ClusterMount>(mount.reactor.env(), standby_settings_of(mount));
-    sites.push_back(commit_what_is_left(mount, mount.standby.get(), false));
+    sites.push_back(commit_what_is_left(mount, mount.standby.get(), false, has_failed));
   }
   for (const Result<void>& done :
        co_await runtime::join_all(mount.reactor.env().executor(), std::move(sites)))
@@ -126,27 +150,35 @@ runtime::Task<Result<void>> end_after_crash(Mount& mount, bool is_connected) {
   co_return Result<void>();
 }
 
-runtime::Task<Result<bool>> continue_or_end(Mount& mount) {
-  const TakenMount& taken = *mount.options.taken;
+// After an error of a new executable, the old one takes the mount back.
+runtime::Task<Result<bool>> continue_or_end(Mount& mount, Result<void> resumable) {
+  const auto& confirm_upgrade = mount.options.confirm_upgrade;
+  if (confirm_upgrade) co_await Result<void>(resumable);
   open_successor_socket(mount);
-  if (taken.device >= 0) {
-    mount.device = taken.number;
-    mount.fuse = ::dup(taken.device);
+  if (resumable) {
     open_socket(mount);
-    co_await wait_for_cluster(mount, mount.client.get());
+    co_await connect_mounted(mount);
+    Result<void> confirmed;
+    if (confirm_upgrade)
+      co_await mount.reactor.env().offload().run(
+          [&] { confirmed = confirm_upgrade(mount.recovery->life()); });
+    co_await std::move(confirmed);
     if (is_mounted(mount) && mount.client->files().is_recovering()) co_return true;
-    if (is_mounted(mount)) log::error("mount", "the state of the dead process is damaged: the mount ends");
+    if (is_mounted(mount)) resumable = fail(Errc::corrupt, "its state is damaged");
   }
-  mount.has_failed = taken.device >= 0 ? is_mounted(mount) : !mount.recovery->was_unmounted();
-  co_await close_socket(mount);  // the next mount may get this number
-  co_await end_after_crash(mount, taken.device >= 0);
+  const bool has_failed = !resumable && resumable.error().code != Errc::connection_lost;
+  if (has_failed)
+    log::error("mount",
+               "the mount's process has died, and the mount cannot continue: unmount it, and mount again",
+               {log::kv("why", resumable.error().text), log::kv("at", mount.options.mount.mount_point)});
+  co_await end_after_crash(mount, mount.fuse >= 0, has_failed);
   co_return false;
 }
 
 }  // namespace
 
-runtime::Task<Result<bool>> succeed_dead_process(Mount& mount) {
-  Result<bool> serves = co_await continue_or_end(mount).result();
+runtime::Task<Result<bool>> succeed_dead_process(Mount& mount, Result<void> resumable) {
+  Result<bool> serves = co_await continue_or_end(mount, std::move(resumable)).result();
   if (serves.value_or(false)) co_return true;
   if (!serves && mount.recovery->has_pending_changes())
     log::error("mount", "some writes could not be written back",

@@ -11,6 +11,7 @@
 #include <fmt/format.h>
 
 #include "access/fuse/mount.h"
+#include "app/mount/supervisor.h"
 #include "app/mount/thread_states.h"
 #include "app/process/process.h"
 #include "base/ids.h"
@@ -51,10 +52,10 @@ std::vector<std::string> words_in(int pid, const char* file) {
   return out;
 }
 
-// Empty unless it is a watchdog.
+// Empty unless it is a supervisor.
 std::string guarded_mount_point(int pid) {
   constexpr std::string_view kVariable = "MOUNT_POINT=";
-  if (!is_watchdog(pid)) return {};
+  if (!is_supervisor(pid)) return {};
   for (const std::string& word : words_in(pid, "environ"))
     if (word.starts_with(kVariable)) return word.substr(kVariable.size());
   return {};
@@ -89,9 +90,7 @@ std::vector<std::string> users_of_mount(const std::string& mount_point) {
   std::vector<std::string> out;
   for (const int pid : all_processes()) {
     if (pid == ::getpid() || !uses(pid, mount_point)) continue;
-    std::string name = read_file(file_of(pid, "comm")).value_or("?");
-    while (!name.empty() && name.back() == '\n') name.pop_back();
-    out.push_back(fmt::format("{} (process {})", name, pid));
+    out.push_back(fmt::format("{} (process {})", name_of_process(pid), pid));
   }
   return out;
 }
@@ -106,17 +105,23 @@ bool may_be_served(const std::string& device) {
     return std::ranges::any_of(targets(file_of(pid, "fd")), is_device) &&
            !is_ending(static_cast<u32>(pid)).value_or(true) && !serves_another(pid, device);
   };
-  // A successor may replace the watchdog during one scan.
+  // A successor may replace the supervisor during one scan.
   for (int scan = 0; scan < 2; ++scan)
     if (std::ranges::any_of(all_processes(), may_serve)) return true;
   return false;
 }
 
-bool is_watchdog(int pid) {
-  // The name first, because reading a command line may wait for a process that hangs.
-  if (read_file(file_of(pid, "comm")).value_or("") != "sh\n") return false;
-  const std::vector<std::string> words = words_in(pid, "cmdline");
-  return !words.empty() && words.back() == "fuse-watchdog";
+std::string name_of_process(int pid) {
+  const std::string name = read_file(file_of(pid, "comm")).value_or("?");
+  return name.substr(0, name.find('\n'));
+}
+
+bool is_supervisor(int pid) {
+  // The name first, because reading a command line may wait for a process that hangs. Release 0.4.0 has a
+  // shell.
+  const std::string name = name_of_process(pid);
+  return name == kSupervisorName ||
+         (name == "sh" && std::ranges::count(words_in(pid, "cmdline"), kSupervisorName) != 0);
 }
 
 bool runs_mount_command(int pid) {
@@ -124,19 +129,20 @@ bool runs_mount_command(int pid) {
   return words.size() > 1 && words[1] == "mount";
 }
 
-bool has_watchdog(const std::string& mount_point) {
+bool has_supervisor(const std::string& mount_point) {
   const auto guards = [&](int pid) { return guarded_mount_point(pid) == mount_point; };
   for (int scan = 0; scan < 2 && !mount_point.empty(); ++scan)
     if (std::ranges::any_of(all_processes(), guards)) return true;
   return false;
 }
 
-void kill_with_watchdog(int pid) {
-  ::kill(pid, SIGSTOP);  // else it would start another watchdog
-  const std::string parent = fmt::format("\nPPid:\t{}\n", pid);
+void kill_with_supervisor(int pid) {
+  ::kill(pid, SIGSTOP);  // else it would start another supervisor
+  const auto is_parent = [](int parent, int child) {
+    return read_file(file_of(child, "status")).value_or("").contains(fmt::format("\nPPid:\t{}\n", parent));
+  };
   for (const int other : all_processes())
-    if (is_watchdog(other) && read_file(file_of(other, "status")).value_or("").contains(parent))
-      ::kill(other, SIGKILL);
+    if (is_supervisor(other) && (is_parent(pid, other) || is_parent(other, pid))) ::kill(other, SIGKILL);
   ::kill(pid, SIGKILL);
 }
 

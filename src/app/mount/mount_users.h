@@ -15,11 +15,12 @@ std::vector<std::string> users_of_mount(const std::string& mount_point);
 bool may_be_served(const std::string& device);
 
 std::vector<int> all_processes();
-bool is_watchdog(int pid);
+std::string name_of_process(int pid);
+bool is_supervisor(int pid);
 bool runs_mount_command(int pid);
 // True while a mount that was made at this directory has a process, or is about to get a new one.
-bool has_watchdog(const std::string& mount_point);
+bool has_supervisor(const std::string& mount_point);
 // Ends a mount's process so that it gets no successor. Its pending changes are lost.
-void kill_with_watchdog(int pid);
+void kill_with_supervisor(int pid);
 
 }  // namespace claudefs::app

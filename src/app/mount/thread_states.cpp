@@ -116,10 +116,6 @@ std::optional<bool> is_ending(u32 thread) {
   return has_ended || has_kill || (exits && exits_by_signal(thread));
 }
 
-bool ignores_signal(u32 thread, int signal) {
-  return (std::strtoull(value_of(status_of(thread), "SigIgn").c_str(), nullptr, 16) >> (signal - 1) & 1) != 0;
-}
-
 std::vector<u32> groups_of_thread(u32 thread) { return status_numbers(status_of(thread), "Groups"); }
 
 std::optional<access::fuse::ThreadIdentity> identity_of_thread(u32 thread) {

@@ -12,7 +12,7 @@ namespace claudefs::app {
 // Returns true from the moment when a signal arrives that ends the thread's process, even if the thread waits
 // in the kernel, and when the thread has ended. Returns nothing if /proc does not show the thread.
 std::optional<bool> is_ending(u32 thread);
-bool ignores_signal(u32 thread, int signal);
+inline bool is_being_killed(u32 thread) { return is_ending(thread).value_or(false); }
 // Returns the supplementary groups, or none if /proc does not show the thread.
 std::vector<u32> groups_of_thread(u32 thread);
 std::optional<access::fuse::ThreadIdentity> identity_of_thread(u32 thread);

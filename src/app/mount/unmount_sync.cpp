@@ -187,7 +187,7 @@ void UnmountSync::abandon_successor() {
       ::close(*connection);
       return;
     }
-    if (!has_watchdog(mount_point_) || monotonic_seconds() >= deadline) return;
+    if (!has_supervisor(mount_point_) || monotonic_seconds() >= deadline) return;
   }
 }
 

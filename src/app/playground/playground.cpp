@@ -170,7 +170,7 @@ std::optional<pid_t> Playground::client_process() const {
   // The successor of a dead process needs a moment to write the pid file.
   for (const double start = monotonic_seconds();; sleep_seconds(0.02)) {
     const std::optional<pid_t> pid = living_process(client_path("pid"), options_.mount);
-    if (pid || !has_watchdog(options_.mount) || monotonic_seconds() > start + kRestartSeconds) return pid;
+    if (pid || !has_supervisor(options_.mount) || monotonic_seconds() > start + kRestartSeconds) return pid;
   }
 }
 bool Playground::node_runs(unsigned node) const { return node_process(node).has_value(); }
@@ -326,7 +326,7 @@ void Playground::stop_client(std::optional<pid_t> client) const {
   for (; client; client = client_process()) {
     ::kill(*client, SIGTERM);
     if (wait_gone(*client, deadline - monotonic_seconds())) continue;
-    kill_with_watchdog(*client);
+    kill_with_supervisor(*client);
     if (!wait_gone(*client, kStopSeconds)) return;
   }
 }

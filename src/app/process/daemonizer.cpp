@@ -17,13 +17,15 @@ namespace {
 constexpr std::string_view kReadyLine = "ready\n";
 int failure_status = 1;
 
+}  // namespace
+
 // Runs in the waiting command. `told` is the message that the background process writes before it closes the
 // pipe.
-[[noreturn]] void wait_and_end(int pipe) {
+void Daemonizer::wait_and_end(int descriptor) {
   std::string told;
   char chunk[512];
   for (;;) {
-    const ssize_t n = ::read(pipe, chunk, sizeof chunk);
+    const ssize_t n = ::read(descriptor, chunk, sizeof chunk);
     if (n < 0 && errno == EINTR) continue;
     if (n <= 0) break;
     told.append(chunk, static_cast<std::size_t>(n));
@@ -32,12 +34,11 @@ int failure_status = 1;
     std::fputs(told.c_str() + kReadyLine.size(), stderr);
     _exit(0);
   }
+  if (told.ends_with('\n')) told.pop_back();
   if (told.empty()) told = "the background process ended before it was ready; see its log";
   std::fprintf(stderr, "claudefs: %s\n", told.c_str());
   _exit(failure_status);
 }
-
-}  // namespace
 
 void set_failure_status(int status) { failure_status = status; }
 
@@ -68,14 +69,10 @@ Result<Daemonizer> Daemonizer::detach() {
   return Daemonizer(ends[1]);
 }
 
-void Daemonizer::outlive_command() const {
-  if (pipe_ >= 0) ::prctl(PR_SET_PDEATHSIG, 0);
-}
-
 bool Daemonizer::tell(const std::string& what) {
-  outlive_command();
   const int pipe = std::exchange(pipe_, -1);
   if (pipe < 0) return true;
+  ::prctl(PR_SET_PDEATHSIG, 0);
   const bool heard = ::write(pipe, what.data(), what.size()) == static_cast<ssize_t>(what.size());
   ::close(pipe);
   return heard;

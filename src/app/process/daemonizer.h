@@ -15,8 +15,9 @@ class Daemonizer {
   // Forks. Returns only in the background process.
   static Result<Daemonizer> detach();
   static Daemonizer foreground() { return Daemonizer(-1); }
-  // From now on, the end of the waiting command does not end this process.
-  void outlive_command() const;
+  // For a process that another one has started. The command waits at the other end, and may end first.
+  static Daemonizer reporting_to(int descriptor) { return Daemonizer(descriptor); }
+  [[noreturn]] static void wait_and_end(int descriptor);
   // Returns false if the waiting command has ended, so that nobody knows of this process.
   bool ready(const std::string& warnings = "");  // the command prints them
   void failed(const std::string& why);

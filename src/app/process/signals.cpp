@@ -73,7 +73,7 @@ void end(int number) {
 }
 
 // The limit for core dumps is not enough: Linux ignores it where a program takes the dumps. And before it
-// looks at the limit, it waits for all threads, which may hang (mount_watchdog.h).
+// looks at the limit, it waits for all threads, which may hang (mount/supervisor.h).
 void crash(int number) {
   ::prctl(PR_SET_DUMPABLE, 0);
   if (std::atomic<int>* const place = fault_place.load()) *place = number;

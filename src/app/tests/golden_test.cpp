@@ -1,7 +1,7 @@
 // Goal: a mount can go to a process of a later release.
 #include "wire/tests/golden.h"
 #include "app/manage.h"
-#include "app/mount/handover.h"
+#include "app/mount/mount_daemon.h"
 #include "manage/local/mount_socket.h"
 
 namespace claudefs::app {
@@ -9,7 +9,8 @@ namespace {
 
 TEST(Golden, WhatProcessesOfAMountTellEachOther) {
   wire::GoldenLines lines("mount.txt");
-  lines.check<MountHandover>("MountHandover");
+  lines.check<MountDaemonOptions>("MountDaemonOptions");
+  lines.check<HandoverAnswer>("HandoverAnswer");
   lines.check<MountQuestion>("MountQuestion");
   lines.check<MountAnswer>("MountAnswer");
 }

@@ -1,12 +1,10 @@
 // Goal: programs reach the process behind a mount. Method: real sockets, the answers are not looked at.
 #include "manage/local/mount_socket.h"
-#include "app/manage.h"
 
 #include <gtest/gtest.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
-#include "app/mount/handover.h"
+#include "app/manage.h"
 #include "runtime/reactor.h"
 
 namespace claudefs::app {
@@ -34,29 +32,6 @@ TEST(MountSocket, a_mount_is_reached_once_an_older_one_has_left_the_name) {
   while (!connection && std::chrono::steady_clock::now() < end) connection = ask_mount(mounted, {});
   ASSERT_TRUE(connection.has_value()) << connection.error().text;
   ::close(*connection);
-}
-
-TEST(MountSocket, both_processes_agree_on_who_has_the_mount) {
-  for (const bool in_time : {true, false}) {
-    int ends[2];  // they do not block, so the old process has no patience
-    ASSERT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
-    const auto [older, newer] = ends;
-    const TakenMount taken{.connection = newer};
-    EXPECT_TRUE(check_still_offered(taken));
-    if (in_time) {
-      EXPECT_TRUE(say_taken(taken));
-      EXPECT_TRUE(is_taken(older));
-      EXPECT_TRUE(is_taken_now(older));
-      say_released(older);
-      EXPECT_TRUE(wait_until_released(taken));
-    } else {
-      EXPECT_FALSE(is_taken(older));
-      EXPECT_FALSE(check_still_offered(taken));
-      EXPECT_FALSE(say_taken(taken));
-    }
-    ::close(older);
-    ::close(newer);
-  }
 }
 
 }  // namespace

@@ -56,7 +56,7 @@ runtime::Task<Result<void>> ClusterMount::start() {
   };
   FileSystem::Parts parts{env_, *router_, keep, rpc_.get(), &pushes_, links_};
   files_ = FileSystem::create(parts, settings_.files);
-  co_await (settings_.goes_on ? files_->take_over(*settings_.goes_on) : files_->start());
+  co_await files_->start();
   set_patience(settings_.patience);
   co_return Result<void>();
 }

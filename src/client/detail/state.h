@@ -50,7 +50,6 @@ class State {
   InheritedLeases inherited{env.executor()};
   AttachedCache cache;
   CacheAccess caching{*this};
-  bool is_handing_over = false;
   Common common;
   LeaseClock lease_clock;
   PendingQueries queries{lease_clock};

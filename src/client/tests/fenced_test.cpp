@@ -44,11 +44,5 @@ TEST_F(FencedUnawareTest, an_open_shows_no_lost_size) {
   EXPECT_EQ(again->inode.size, 3u);
 }
 
-TEST_F(FencedUnawareTest, a_handover_does_not_hide_the_loss) {
-  EXPECT_EQ(read(a, file.handle), "new");
-  cluster.loses_keep_alives = false;
-  for (int attempt = 0; attempt < 3; ++attempt) ASSERT_FALSE(cluster.run(a, a.fs->hand_over()).has_value());
-}
-
 }  // namespace
 }  // namespace claudefs::client::testing

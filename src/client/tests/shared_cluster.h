@@ -39,14 +39,7 @@ class SharedCluster {
     std::shared_ptr<FakeChunks> chunks;
     std::unique_ptr<FileSystem> fs;
   };
-  // `from`: the client goes on with the session of another one.
-  Client& add_client(const std::string& name, Options options = {}, std::optional<Handover> from = {}) {
-    const bool takes_over = from.has_value();
-    Client& client = start_client(name, std::move(options), std::move(from));
-    if (takes_over) EXPECT_TRUE(sim::run(world, client.node, client.fs->complete_takeover()));
-    return client;
-  }
-  Client& start_client(const std::string& name, Options options, std::optional<Handover> from) {
+  Client& add_client(const std::string& name, Options options = {}) {
     clients.push_back(std::make_unique<Client>(world.add_node(name)));
     Client& client = *clients.back();
     client.rpc = net::Client::create(client.node, identity, &client.pushes);
@@ -57,8 +50,7 @@ class SharedCluster {
     FileSystem::Parts parts{client.node, *client.router, factory, client.rpc.get(), &client.pushes};
     options.write_back_after = std::chrono::seconds(3600);  // only when necessary
     client.fs = FileSystem::create(parts, options);
-    const Result<void> started =
-        run(client, from ? client.fs->take_over(std::move(*from)) : client.fs->start());
+    const Result<void> started = run(client, client.fs->start());
     EXPECT_TRUE(started.has_value()) << started.error().to_string();
     world.run_for(std::chrono::seconds(1));
     return client;

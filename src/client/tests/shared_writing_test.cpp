@@ -37,7 +37,6 @@ class LockingKernel final : public FakeKernel {
     locked_ = false;
     co_return done;
   }
-  void set_paused(bool is_paused) { locked_ = is_paused; }
   bool has_dirty_pages() const { return std::ranges::any_of(pages_ | std::views::values, &Page::is_dirty); }
   // Within one page of the file.
   Task<Result<void>> store_in_map(Opened file, u64 offset, std::string text) {
@@ -301,25 +300,6 @@ TEST_F(MappedPagesTest, earlier_stores_of_another_client_do_not_undo_a_truncatio
     cluster.world.run_for(20s);
     EXPECT_EQ(cluster.run(b, b.fs->get_attributes(inode))->size, 1u) << round;
   }
-}
-
-TEST_F(MappedPagesTest, stores_during_a_failed_handover_do_not_undo_a_write) {
-  map_and_store(kernels[0], files[0], 0, 1);
-  ASSERT_TRUE(cluster.run(a, a.fs->prepare_handover()));
-  map_and_store(kernels[0], files[0], 0, kPages);
-  kernels[0].set_paused(true);
-  access::fuse::KernelState state;
-  ASSERT_TRUE(sim::run(cluster.world, a.node, kernels[0].cache.hand_over(&state)));
-  ASSERT_TRUE(cluster.run(a, a.fs->hand_over()));
-  runtime::Scope resuming(a.node.executor());
-  resuming.spawn([](SharedCluster::Client* at, LockingKernel* kernel) -> Task<void> {
-    co_await at->node.executor().sleep(500ms);
-    at->fs->take_back();
-    kernel->set_paused(false);
-  }(&a, &kernels[0]));
-  time_of_write("one");
-  EXPECT_EQ(content(0).substr(0, 4), "onem");
-  EXPECT_EQ(std::ranges::count(content(1), 'm'), kPages * 4093);
 }
 
 TEST_F(MappedPagesTest, the_writebacks_of_two_clients_delay_no_write_of_a_third) {

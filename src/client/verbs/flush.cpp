@@ -74,6 +74,12 @@ Task<Result<void>> FileSystem::flush_all() {
   co_return files ? names : files;
 }
 
+Task<Result<void>> FileSystem::prepare_handover() {
+  co_await state_->purge_guard.tell_untold();
+  co_await state_->read_times.tell(&state_->files);
+  co_return co_await flush_all().result();
+}
+
 Task<Result<void>> FileSystem::sync_all() {
   co_await flush_all();
   co_return state_->held.take_loss();

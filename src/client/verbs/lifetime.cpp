@@ -11,13 +11,7 @@ std::unique_ptr<FileSystem> FileSystem::create(Parts parts, Options options) {
       new FileSystem(std::make_unique<State>(std::move(parts), std::move(options))));
 }
 
-Task<Result<void>> FileSystem::start() { return begin(std::nullopt); }
-Task<Result<void>> FileSystem::take_over(Handover from) {
-  state_->recalls.set_answering(false);
-  return begin(std::move(from));
-}
-
-Task<Result<void>> FileSystem::begin(std::optional<Handover> from) {
+Task<Result<void>> FileSystem::start() {
   State& state = *state_;
   if (!state.lease_session.has_connection())
     co_return fail(Errc::invalid_argument, "FileSystem::Parts needs rpc and pushes; ClusterMount has both");
@@ -25,8 +19,7 @@ Task<Result<void>> FileSystem::begin(std::optional<Handover> from) {
   if (state.recorder &&
       (!state.recorder.store().found(RecordKind::session).empty() || state.recorder.store().is_damaged()))
     co_return co_await state.recovery.begin().result();
-  co_await (from ? state.session.resume(*from) : state.session.open());
-  if (from) co_await adopt_files(std::move(*from));
+  co_await state.session.open();
   state.start_background_work();
   co_await state.lease_session.first_answer();
   co_return Result<void>();

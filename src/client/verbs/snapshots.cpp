@@ -21,8 +21,6 @@ Task<Result<net::Reply>> State::on_write_through(net::Request request) {
     session.write_through().end(asked.ref);
   } else if (!CFS_MUTANT(snapshot_without_flush)) {
     co_await recalls.check_answering();
-    // The next process would not know of it. The leader asks again.
-    if (is_handing_over) co_return fail(Errc::unavailable, "the mount goes to another process");
     if (!CFS_MUTANT(snapshot_keeps_buffering)) session.write_through().begin(asked.ref);
     lender.end_write_loans();
     const auto done = std::make_shared<runtime::Promised<Result<void>>>(env.executor());

@@ -55,10 +55,13 @@ struct MountQuestion {     // fields are only ever appended: the two processes m
   bool survival = false;                 // instead of `quota`
   std::optional<LocateQuestion> locate;  // instead of `quota`
   std::optional<u32> search_gid;         // with `search`
+  std::vector<u32> state_versions;       // with `hand_over`: those that the new process can read
+  // Instead of `survival`: the root directory of a command that wants the supervisor's socket for upgrades.
+  std::optional<std::string> upgrade_from;
   static auto fields(auto& self) {
     return field_list(self.hand_over, self.trash, self.quota, self.flash, self.unmount, self.supports_idmap,
                       self.empty_trash, self.trace, self.search, self.supports_passthrough, self.survival,
-                      self.locate, self.search_gid);
+                      self.locate, self.search_gid, self.state_versions, self.upgrade_from);
   }
 };
 struct MountAnswer {  // to a question of a user

@@ -1,5 +1,6 @@
-// A mount goes from one process to another: docs/architecture/handover.md.
+// The pause before a planned restart: docs/architecture/handover.md.
 #include "access/fuse/detail/session.h"
+#include "access/fuse/recovery.h"
 #include "runtime/pausable_device.h"
 
 namespace claudefs::access::fuse::detail {
@@ -76,7 +77,7 @@ Task<bool> Session::drain(runtime::PausableDevice* device) {
   co_return co_await wait_for_readers(deadline);
 }
 
-Task<Result<KernelState>> Session::hand_over() {
+Task<Result<void>> Session::hand_over() {
   auto* device = dynamic_cast<runtime::PausableDevice*>(device_.get());
   if (device == nullptr || stats_.over_uring)
     co_return fail(Errc::unsupported,
@@ -95,21 +96,19 @@ Task<Result<KernelState>> Session::hand_over() {
   }
   if (lends_) context_.fs.lending().settle();
   co_await context_.renamed.drain();
-  KernelState out;
-  co_await kernel_.hand_over(&out);
   co_await catch_up();
-  out.waiting = passed_on_;
-  out.init = init_;
-  out.maps_direct_descriptors = context_.maps_direct_descriptors;
-  out.rollback_hints = context_.rollbacks.hints();
-  if (context_.passthrough) out.passthrough = context_.passthrough->state();
-  for (const auto& [directory, place] : context_.places.all())
-    out.directories.push_back({directory, place.parent, place.name});
-  co_return out;
+  if (client::RecordStore* const records = context_.options.records.get()) {
+    const KernelState state{
+        .init = init_, .waiting = passed_on_, .maps_direct_descriptors = context_.maps_direct_descriptors};
+    kernel_record_ = record_drained(*records, state, stats_.allows_idmap);
+  }
+  co_return Result<void>();
 }
 
 void Session::take_back() {
   paused_ = false;
+  record_kernel(false);
+  context_.fs.commit_records();
   if (context_.passthrough) context_.passthrough->cache().resume();
   if (auto* device = dynamic_cast<runtime::PausableDevice*>(device_.get())) device->resume();
   for (const Buffer& packet : std::exchange(passed_on_, {})) take(packet);
@@ -122,6 +121,7 @@ void Session::take_over(const KernelState& from) {
   init.fixed = from.init;
   adopt_kernel(init.as<fuse_init_in>(), from.maps_direct_descriptors);
   stats_.allows_idmap = context_.options.allow_idmap;
+  stats_.is_initialised = true;
   record_kernel(false);
   kernel_.take_over(from);
   for (const KernelState::Directory& each : from.directories)

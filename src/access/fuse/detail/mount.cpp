@@ -109,8 +109,6 @@ Result<int> mount_inside(const MountOptions& options, int device) {
 Result<void> resend_requests(int device) {
   const fuse_out_header notice{.len = sizeof notice, .error = detail::kNotifyResend, .unique = 0};
   if (::write(device, &notice, sizeof notice) >= 0) return {};
-  if (errno == EINVAL)
-    return fail(Errc::unsupported, "the kernel cannot resend requests; Linux 6.9 and later can");
   return fail_errno(errno, "resend the requests");
 }
 

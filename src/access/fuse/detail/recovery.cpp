@@ -1,7 +1,11 @@
 // The session's part in crash recovery: docs/architecture/crash-recovery.md.
+#include "access/fuse/recovery.h"
+
 #include <algorithm>
+#include <cerrno>
 
 #include "access/fuse/detail/newer.h"
+#include "access/fuse/detail/packet_reader.h"
 #include "access/fuse/detail/session.h"
 #include "base/log.h"
 #include "base/mutant.h"
@@ -16,10 +20,11 @@ using client::RecordKind;
 using client::RecordStore;
 
 struct SavedKernel {
-  Buffer init;
-  bool over_uring = false, allows_idmap = false, maps_direct_descriptors = false;
+  KernelState state;  // its lists have records of their own, except from an older release
+  bool over_uring = false, allows_idmap = false, is_drained = false;
   static auto fields(auto& self) {
-    return field_list(self.init, self.over_uring, self.allows_idmap, self.maps_direct_descriptors);
+    return field_list(self.state, self.state.passthrough, self.state.maps_direct_descriptors, self.over_uring,
+                      self.allows_idmap, self.is_drained);
   }
 };
 
@@ -37,47 +42,86 @@ Saved saved_in(const RecordStore::Found& found) {
   return wire::decode<Saved>(found.body).value_or(Saved());
 }
 
+bool offers_resend(const Buffer& init) {
+  const auto offered = detail::Request{.fixed = init}.as<fuse_init_in>();
+  return (offered.flags & detail::kInitExtended) != 0 && (offered.flags2 & detail::kHasResend) != 0;
+}
+
+runtime::Task<void> note_waiting_threads(runtime::PacketDevice* device, std::map<u64, u32>* threads) {
+  detail::PacketReader reader(SessionOptions().io_bytes_max);
+  while (const Result<std::size_t> got = co_await device->read(reader.space())) {
+    fuse_in_header header{};
+    const Result<detail::Request> request = detail::parse_request(reader.take(*got), header);
+    if (request && header.pid != 0 && detail::may_be_given_up(*request))
+      (*threads)[header.unique] = header.pid;
+  }
+}
+
 }  // namespace
 
-bool was_over_uring(const RecordStore& records) {
-  return std::ranges::any_of(records.found(RecordKind::kernel),
-                             [](const auto& found) { return saved_in<SavedKernel>(found).over_uring; });
+Result<void> check_resumable(const RecordStore& records) {
+  const std::vector<RecordStore::Found>& found = records.found(RecordKind::kernel);
+  if (found.empty()) return fail(Errc::unsupported, "the kernel's first request was not answered");
+  const auto saved = saved_in<SavedKernel>(found.back());
+  if (saved.over_uring) return fail(Errc::unsupported, "its requests come over io_uring");
+  if (!saved.is_drained && !offers_resend(saved.state.init))
+    return fail(Errc::unsupported, "the kernel cannot resend requests; Linux 6.9 and later can");
+  return {};
+}
+
+client::Record record_drained(RecordStore& records, KernelState state, bool allows_idmap) {
+  if (offers_resend(state.init)) state.waiting.clear();
+  for (KernelState::Known& known : state.known) known.count = 1;  // a FORGET is not resent
+  const SavedKernel saved{.state = std::move(state), .allows_idmap = allows_idmap, .is_drained = true};
+  return records.put(RecordKind::kernel, wire::encode(saved));
+}
+
+runtime::Task<void> release_killed_programs(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> device,
+                                            std::function<bool(u32 thread)> is_being_killed,
+                                            runtime::Event* done) {
+  auto* const pausable = dynamic_cast<runtime::PausableDevice*>(device.get());
+  CFS_CHECK(pausable != nullptr);
+  std::map<u64, u32> threads;  // by request
+  runtime::Scope reading(env.executor());
+  reading.spawn(note_waiting_threads(device.get(), &threads));
+  while (!co_await done->wait_until(env.now() + detail::kLookForKilledEvery))
+    for (const auto& [unique, thread] : std::map(threads)) {
+      if (!is_being_killed(thread)) continue;
+      threads.erase(unique);
+      (void)co_await device->write(detail::reply_packet(unique, -EINTR, {}));
+    }
+  pausable->pause();  // a read that ended after the resend would lose its request
+  co_await reading.join();
 }
 
 namespace detail {
 
 void Session::record_kernel(bool over_uring) {
-  Request init;
-  init.fixed = init_;
-  const auto offered = init.as<fuse_init_in>();
-  stats_.can_resend = (offered.flags & kInitExtended) != 0 && (offered.flags2 & kHasResend) != 0;
+  stats_.can_resend = offers_resend(init_);
+  const KernelState state{.init = init_, .maps_direct_descriptors = context_.maps_direct_descriptors};
   if (RecordStore* const records = context_.options.records.get())
-    kernel_record_ = records->put(
-        RecordKind::kernel,
-        wire::encode(SavedKernel{init_, over_uring, stats_.allows_idmap, context_.maps_direct_descriptors}));
+    kernel_record_ =
+        records->put(RecordKind::kernel, wire::encode(SavedKernel{state, over_uring, stats_.allows_idmap}));
 }
 
 Task<void> Session::recover() {
   RecordStore& records = *context_.options.records;
-  KernelState state;
-  bool allows_idmap = false;
-  for (const RecordStore::Found& found : records.take(RecordKind::kernel)) {
-    state.init = saved_in<SavedKernel>(found).init;
-    state.maps_direct_descriptors = saved_in<SavedKernel>(found).maps_direct_descriptors;
-    allows_idmap = saved_in<SavedKernel>(found).allows_idmap;
-  }
+  SavedKernel kernel;
+  for (const RecordStore::Found& found : records.take(RecordKind::kernel))
+    kernel = saved_in<SavedKernel>(found);
+  KernelState& state = kernel.state;
   KernelCache::load(records, state);
   for (const RecordStore::Found& found : records.take(RecordKind::directory_place))
     state.directories.push_back(saved_in<KernelState::Directory>(found));
   for (const RecordStore::Found& found : records.take(RecordKind::rollback_hint))
     state.rollback_hints.push_back(saved_in<KernelState::RollbackHint>(found));
-  state.passthrough = OpenModes::load(records);
+  if (!records.found(RecordKind::passthrough).empty()) state.passthrough = OpenModes::load(records);
   for (RecordStore::Found& found : records.take(RecordKind::suspect))
     if (const auto saved = saved_in<SavedSuspect>(found);
         context_.options.isolate_for != runtime::Duration(0))
       suspects_[saved.call] = {saved.crashes, std::move(found.record)};
   if (!state.init.empty()) {  // else the kernel resends it
-    context_.options.allow_idmap = allows_idmap;
+    context_.options.allow_idmap = kernel.allows_idmap;
     take_over(state);
   }
   for (const KernelState::Known& known : state.known) inherited_.push_back(known.inode);

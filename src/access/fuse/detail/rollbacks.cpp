@@ -24,6 +24,9 @@ void Rollbacks::begin(const Request& request) {
       note_flags(inode, in.fh, in.flags);  // fcntl sets them without a request
       break;
     }
+    case FUSE_READ:  // a resent readahead may be older than the announcement
+      if (request.is_resent()) return;
+      break;
     case FUSE_RELEASE:
       return forget(request);
     case FUSE_COPY_FILE_RANGE:
@@ -50,6 +53,7 @@ void Rollbacks::announce(const Request& request) {
 void Rollbacks::forget(const Request& release) {
   const InodeId inode = release.node();
   hints_.erase({inode, release.as<fuse_release_in>().fh, 0});
+  if (release.is_resent()) return;  // its handle may be closed already, and the last one another
   const std::optional<client::OpenFileState> file = hints_.empty() ? std::nullopt : client_.open_file(inode);
   if (file && file->handles == 1)
     hints_.erase(hints_.lower_bound({inode, 0, 0}), hints_.lower_bound({inode, 1, 0}));
@@ -87,13 +91,6 @@ bool Rollbacks::may_be_rollback(const Request& setattr) const {
   if (client_.is_direct(client::HandleId{in.fh}))
     return !hints_.contains({setattr.node(), 0, setattr.header.pid});
   return hints_.contains({setattr.node(), in.fh, 0});
-}
-
-std::vector<KernelState::RollbackHint> Rollbacks::hints() const {
-  std::vector<KernelState::RollbackHint> out;
-  out.reserve(hints_.size());
-  for (const auto& [hint, record] : hints_) out.push_back(hint);
-  return out;
 }
 
 }  // namespace claudefs::access::fuse::detail

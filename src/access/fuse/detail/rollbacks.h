@@ -24,7 +24,6 @@ class Rollbacks {
   void note_lent_request(InodeId inode, u32 thread) { hints_.erase({inode, 0, thread}); }
   bool may_be_rollback(const Request& setattr) const;
 
-  std::vector<KernelState::RollbackHint> hints() const;
   void add(const KernelState::RollbackHint& hint);
 
  private:

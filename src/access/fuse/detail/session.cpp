@@ -16,9 +16,9 @@ namespace claudefs::access::fuse {
 namespace detail {
 namespace {
 
-constexpr runtime::Duration kLookForKilledEvery = std::chrono::milliseconds(500);
-
 constexpr runtime::Duration kInterruptAgainAfter = std::chrono::milliseconds(1);
+
+}  // namespace
 
 bool may_be_given_up(const Request& request) {
   switch (request.opcode()) {
@@ -33,6 +33,8 @@ bool may_be_given_up(const Request& request) {
       return true;
   }
 }
+
+namespace {
 
 // The inodes whose locks the caller holds exclusively. Unused places are 0.
 std::array<InodeId, 2> inodes_locked_by(const Context& context, const Request& request) {
@@ -210,6 +212,7 @@ Task<void> Session::initialise(Request request) {
   }
   record_kernel(queues.has_value());
   if (!co_await send(request.header.unique, 0, Reply::of(*agreed).pieces)) co_return;
+  stats_.is_initialised = true;
   if (context_.passthrough) context_.passthrough->start(offered);
   co_await open_queues(std::move(queues));
 }

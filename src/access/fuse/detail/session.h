@@ -17,13 +17,16 @@ namespace claudefs::access::fuse::detail {
 
 class SpreadDevice;
 
+constexpr runtime::Duration kLookForKilledEvery = std::chrono::milliseconds(500);
+bool may_be_given_up(const Request& request);  // when its program is being killed
+
 class Session final : public FuseSession, public Notifier, public client::LoanUser {
  public:
   Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> device, client::FileSystem& file_system,
           SessionOptions options);
   Task<Result<void>> run() override;
   void close() override;
-  Task<Result<KernelState>> hand_over() override;
+  Task<Result<void>> hand_over() override;
   void take_back() override;
   void take_over(const KernelState& from) override;
   SessionStats stats() const override;

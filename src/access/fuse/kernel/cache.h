@@ -98,7 +98,6 @@ class KernelCache final : public client::ExternalCache {
   void on_use(const client::LoanUse& use);
 
   // --- Another process: inheritance.cpp.
-  Task<void> hand_over(KernelState* state);
   void take_over(const KernelState& state);
   static void load(client::RecordStore& records, KernelState& state);  // of a dead process
 

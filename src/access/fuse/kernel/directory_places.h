@@ -26,7 +26,6 @@ inline u64 hash_of(const Place& place) { return std::hash<std::string>()(place.n
 class DirectoryPlaces {
  public:
   void record_in(client::RecordStore* records) { records_ = records; }  // may be null
-  const std::map<InodeId, Place>& all() const { return places_; }
   std::optional<Place> of(InodeId directory) const {
     const auto at = places_.find(directory);
     return at == places_.end() ? std::nullopt : std::optional(at->second);

@@ -1,4 +1,4 @@
-// The rows across a handover or a crash. The kernel keeps what it has, and the leaders still count on the
+// The rows across a restart. The kernel keeps what it has, and the leaders still count on the
 // leases under which it was given.
 #include <bit>
 
@@ -51,23 +51,6 @@ void KernelCache::load(client::RecordStore& records, KernelState& state) {
     if (auto entry = wire::decode<OriginLog::Entry>(found.body); entry && written.contains(entry->inode))
       std::ranges::move(entry->pieces, std::back_inserter(written[entry->inode].origins));
   for (auto& [inode, file] : written) state.written.push_back(std::move(file));
-}
-
-// This process answers recalls for a while yet, so the next one cannot rely on the files' content.
-Task<void> KernelCache::hand_over(KernelState* state) {
-  std::vector<InodeId> written;
-  for (const auto& [inode, known] : rows_) {
-    if (known.lookups != 0) state->known.push_back({inode, known.lookups});
-    if (known.written) written.push_back(inode);
-  }
-  for (const InodeId inode : written) {
-    const Pinned known(*this, inode);
-    co_await freeze(inode, PageOrigins::kAll);
-    if (!known->written) continue;
-    mark_stale(inode);
-    state->written.push_back({inode, known->size.floor(), known->written->origins.in(PageOrigins::kAll)});
-    state->written.back().origins.push_back(mark_at(known->size.reached()));
-  }
 }
 
 void KernelCache::take_over(const KernelState& state) {

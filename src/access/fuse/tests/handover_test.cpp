@@ -34,7 +34,7 @@ class HandoverDrainTest : public FuseSessionTest {
 
   Created file_{}, other_file_{};
   u64 open_ = 0;
-  std::optional<Result<KernelState>> state_;
+  std::optional<Result<void>> state_;
 };
 
 // Linux lets a busy writer take the page's lock again before the invalidation gets it.
@@ -44,7 +44,6 @@ TEST_F(HandoverDrainTest, TheRequestsThatHoldThePageAreServedHoweverMany) {
   ASSERT_TRUE(has_ended(100ms));
   ASSERT_TRUE(*state_);
   EXPECT_TRUE(wire_.answers.contains(open_));
-  EXPECT_TRUE((*state_)->waiting.empty());
   EXPECT_FALSE(answered(begin_write(file_), 1s));
   EXPECT_EQ(wire_.requests.size(), 1u);
   session_->take_back();
@@ -57,7 +56,6 @@ TEST_F(HandoverDrainTest, OtherRequestsGoToTheNextProcess) {
   wire_.page_is_locked = false;
   ASSERT_TRUE(has_ended(100ms));
   ASSERT_TRUE(*state_);
-  EXPECT_EQ((*state_)->waiting.size(), 2u);
   for (const u64 request : others) EXPECT_FALSE(wire_.answers.contains(request));
   session_->take_back();
   for (const u64 request : others) EXPECT_TRUE(answered(request) && wire_.answers[request].error == 0);

@@ -206,6 +206,11 @@ TEST_P(NextProcess, RefusesARollback) {
   explore({{"a1 open-wo write@20", "b open-wo write@30"}, {"a1 fail-before-write"}});
 }
 
+TEST(Handover, LosesNoRequestOnAKernelThatCannotResend) {
+  explore_with({Linux::v5_14},
+               {{"b open-wo", "a1 open-rw read"}, {"b write@5", "a1 read write@9", "a2 hand-over"}});
+}
+
 TEST_P(NextProcess, AppliesATruncation) {
   explore({{"a1 open-wo", "b open-wo write@30"}, {"a1 truncate@20"}});
   explore({{"a1 open-wo allocate@30"}, {"a1 truncate@25"}});

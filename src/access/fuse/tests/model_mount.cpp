@@ -4,7 +4,6 @@
 
 #include <cstdlib>
 
-#include "client/handover.h"
 #include "client/record_store.h"
 #include "meta/lease_operations.h"
 
@@ -138,7 +137,7 @@ Task<Result<net::Reply>> ModelMount::answer_recall(Process* process, std::weak_p
   co_return reply;
 }
 
-void ModelMount::serve(const KernelState* inherited) {
+void ModelMount::serve() {
   const SessionOptions options{.page_cache = [use = options_.page_cache] { return use; },
                                .kernel_checks_permissions = true,
                                .page_bytes = LinuxModel::kPage,
@@ -146,7 +145,6 @@ void ModelMount::serve(const KernelState* inherited) {
                                .readers = 1,
                                .records = process_->records};
   process_->session = FuseSession::create(env_, kernel_.open_device(), files(), options);
-  if (inherited != nullptr) process_->session->take_over(*inherited);
   process_->scope.spawn(run_session(process_->session.get()));
 }
 
@@ -159,23 +157,18 @@ Task<Result<void>> ModelMount::start() {
 
 Task<Result<void>> ModelMount::hand_over() {
   co_await files().prepare_handover();
-  const KernelState state = co_await process_->session->hand_over();
-  client::Handover handover = co_await files().hand_over();
-  std::unique_ptr<Process> next = make_process();
-  co_await next->files->take_over(std::move(handover));
-  files().complete_handover();
-  process_ = std::move(next);
+  co_await process_->session->hand_over();
+  co_await files().prepare_handover();
+  files().commit_records();
   schedule_.note(name_ + ": the old process has ended");
-  co_await files().complete_takeover();
-  serve(&state);
-  co_return Result<void>();
+  co_return co_await crash().result();
 }
 
 Task<Result<void>> ModelMount::crash() {
   process_.reset();
   process_ = make_process();
   co_await files().start();
-  kernel_.resend();
+  if (options_.version != Linux::v5_14) kernel_.resend();
   serve();
   co_return Result<void>();
 }

@@ -31,7 +31,7 @@ class ModelMount {
   class Router;
   struct Process;
   std::unique_ptr<Process> make_process();
-  void serve(const KernelState* inherited = nullptr);
+  void serve();
   runtime::Task<Result<net::Reply>> answer_recall(Process* process, std::weak_ptr<bool> life,
                                                   runtime::Task<Result<net::Reply>> work);
 

@@ -22,7 +22,7 @@ constexpr int kMaxSteps = 1000;
 Race::Race(Scenario scenario, ModelMount::Options options, Delays delays)
     : scenario_(std::move(scenario)),
       schedule_(node_.executor(), std::move(delays)),
-      a_(node_, cluster_, schedule_, "a", {options.version, options.page_cache, has_crash_}),
+      a_(node_, cluster_, schedule_, "a", {options.version, options.page_cache, restarts_}),
       b_(node_, cluster_, schedule_, "b", options),
       expected_(std::string(kFirstContent)) {
   cluster_.router.delay = {};

@@ -86,6 +86,43 @@ TEST_F(FuseRecoveryTest, ResentRequestsTakeEffectOnce) {
   EXPECT_EQ(fs_->open_files(), 4u);
 }
 
+// Linux does not wait for a readahead or a RELEASE, so the thread may have begun an ftruncate since.
+TEST_F(FuseRecoveryTest, AnEarlierRequestThatIsResentLeavesATruncationAnnounced) {
+  for (const u32 opcode : {FUSE_READ, FUSE_RELEASE}) {
+    const Created file = create(std::to_string(opcode));
+    ASSERT_EQ(write(file, 0, "mine").error, 0);
+    write_remotely(file.node, 4, "theirs");
+    run(other_->stop());
+    other_.reset();
+    const u64 closed = ask(FUSE_OPEN, file.node, bytes_of(fuse_open_in{})).as<fuse_open_out>().fh;
+    const std::string release = bytes_of(fuse_release_in{.fh = closed});
+    ASSERT_EQ(ask(FUSE_RELEASE, file.node, release).error, 0);
+    const u64 earlier = next_unique_;
+    (void)ask(FUSE_GETXATTR, file.node, bytes_of(fuse_getxattr_in{}) + name("security.capability"));
+    crash();
+    const std::string readahead = bytes_of(fuse_read_in{.fh = file.handle, .size = 4096});
+    ASSERT_TRUE(answered(resend(earlier, opcode, file.node, opcode == FUSE_READ ? readahead : release)));
+    const fuse_setattr_in truncation{.valid = FATTR_SIZE | FATTR_FH, .fh = file.handle, .size = 4};
+    EXPECT_EQ(ask(FUSE_SETATTR, file.node, bytes_of(truncation)).error, 0) << opcode;
+  }
+}
+
+TEST_F(FuseRecoveryTest, ATruncationThatHasTakenEffectIsNoRollback) {
+  const Created file = create("file");
+  ASSERT_EQ(write(file, 0, "mine").error, 0);
+  (void)ask(FUSE_GETXATTR, file.node, bytes_of(fuse_getxattr_in{}) + name("security.capability"));
+  const std::string truncation =
+      bytes_of(fuse_setattr_in{.valid = FATTR_SIZE | FATTR_FH, .fh = file.handle, .size = 6});
+  ASSERT_EQ(ask(FUSE_SETATTR, file.node, truncation).error, 0);
+  const u64 unique = next_unique_;
+  crash();
+  write_remotely(file.node, 6, "theirs");
+  const u64 resent = resend(unique, FUSE_SETATTR, file.node, truncation);
+  ASSERT_TRUE(answered(resent));
+  EXPECT_EQ(wire_.answers[resent].error, 0);
+  EXPECT_EQ(read(file, 6, 100).body, "theirs");
+}
+
 TEST_F(FuseRecoveryTest, AnErrorThatIsReportedOnceOutlivesTheProcess) {
   const Created file = create("file");
   ASSERT_EQ(write(file, 0, std::string(100'000, 'x')).error, 0);

@@ -162,16 +162,13 @@ TEST_F(Spread, ManyThreadsAreServedByTheOthersUntilLoansDoNotHelp) {
 
 TEST_F(Spread, AHandoverHasTheLookupsAndOpensOfAllReactors) {
   read_all(12);
-  const u64 handle = open_node(nodes[0]);
-  const Result<KernelState> kernel = cluster.run(a, session->hand_over());
-  ASSERT_TRUE(kernel);
-  ASSERT_EQ(kernel->known.size(), kFiles);
-  for (const KernelState::Known& known : kernel->known) EXPECT_EQ(known.count, 12u);
-  EXPECT_EQ(cluster.run(a, a.fs->hand_over())->files.at(0).handle.value, handle);
+  open_node(nodes[0]);
+  ASSERT_TRUE(cluster.run(a, session->hand_over()));
+  EXPECT_EQ(session->stats().known_inodes, kFiles);
+  EXPECT_EQ(a.fs->open_files(), 1u);
   post(FUSE_STATFS, FUSE_ROOT_ID, "");
   cluster.world.run_for(1s);
   EXPECT_EQ(wire.requests.size(), 1u);
-  a.fs->take_back();
   session->take_back();
   read_all(10);
   EXPECT_GT(read_all(1), 0u);

@@ -80,10 +80,13 @@ Task<Result<Reply>> setattr(Context& context, Request request) {
   client::AttributeChange change = change_of(request.as<fuse_setattr_in>());
   change.caller = caller_of(context, request);
   change.call = request.call();
-  if (change.size)
-    co_return attributes_reply(context,
-                               co_await context.kernel.truncate(request.node(), std::move(change),
-                                                                context.rollbacks.may_be_rollback(request)));
+  if (change.size) {
+    // The announcement ends with the reply, which a dead process may not have sent.
+    const bool may_be_rollback =
+        context.rollbacks.may_be_rollback(request) && !context.fs.earlier_call(change.call);
+    co_return attributes_reply(
+        context, co_await context.kernel.truncate(request.node(), std::move(change), may_be_rollback));
+  }
   // Other permissions than the expected ones are another mount's change, which concurrent checks must obey.
   const auto purpose = change.mode || change.uid || change.gid ? AttributesFor::change : AttributesFor::touch;
   client::Inode inode = co_await context.fs.set_attributes(request.node(), std::move(change));

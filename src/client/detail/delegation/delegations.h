@@ -63,7 +63,6 @@ class Delegations final : public RequestFilter {
     lost_locks_.erase(file);
     common_.recorder.losses_changed();
   }
-  bool blocks_companions() const { return !lost_locks_.empty(); }
   Result<void> check_companion(const NameInDirectory& name) const;
 
   // Makes all durable that was answered until now.

@@ -49,12 +49,12 @@ std::optional<LockGrant> first_grant_of(const OpenFile& file, const meta::FileLo
   return first;
 }
 
-void adopt_locks(const Handover::File& from, Handle& handle) {
+void adopt_locks(const SavedOpenFile& from, Handle& handle) {
   handle.locks_lost = from.locks_lost;
   handle.file->was_locked |= from.locks_lost || !from.locks.empty();
   handle.file->locks.taken |= !from.locks.empty();
   if (!from.locks.empty()) handle.file->locks.closed.insert(from.handle);  // nobody knows otherwise
-  for (const Handover::LockOwner& lock : from.locks)
+  for (const SavedOpenFile::LockOwner& lock : from.locks)
     note_lock_owner(from.handle, handle, lock.owner, lock.flock);
 }
 

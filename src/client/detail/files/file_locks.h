@@ -3,6 +3,7 @@
 
 #include "client/detail/files/open_file.h"
 #include "client/detail/session/session.h"
+#include "client/saved_session.h"
 
 namespace claudefs::client {
 
@@ -13,7 +14,7 @@ void forget_lock_owner(HandleId id, Handle& handle, u64 owner, bool flock);
 void note_lock_grant(const Handle& handle, const Lock& lock, runtime::Instant now);
 void forget_lock_grants(OpenFile& file, const Lock& unlocked);
 std::optional<LockGrant> first_grant_of(const OpenFile& file, const meta::FileLock& lock);
-void adopt_locks(const Handover::File& from, Handle& handle);  // of another process
+void adopt_locks(const SavedOpenFile& from, Handle& handle);  // of another process
 // Returns the owners that were noted for the handle, and forgets them.
 std::set<std::pair<u64, bool>> take_lock_owners(HandleId id, Handle& handle);
 // Releases all locks of the owner on the file. Tries until that is done or the session is over.

@@ -13,7 +13,7 @@ inline bool needs_share_check(const State& state, const Inode& inode, u8 access)
 // Errors: access_denied.
 Task<Result<void>> check_share(State& state, InodeId inode, u8 access);
 
-// A handle's reservation is listed among its lock owners, so that a handover keeps it.
+// A handle's reservation is listed among its lock owners, so that a successor keeps it.
 inline std::pair<u64, bool> share_owner(HandleId handle) { return {~handle.value, true}; }
 // If so, the shard has already checked the handle's access, and refuses later reservations that deny it.
 bool holds_share(State& state, HandleId handle);

@@ -41,8 +41,6 @@ Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& sessio
 Result<void> Recalls::check_answering() const {
   // The session is about to end, and its leases end with it.
   if (!common_.scope.accepting()) return fail(Errc::cancelled, "the mount is ending");
-  if (!answers_() && !CFS_MUTANT(both_processes_answer_recalls))
-    return fail(Errc::unavailable, "another process has the mount");
   return {};
 }
 
@@ -53,7 +51,6 @@ Task<Result<net::Reply>> Recalls::on_recall(net::Request request) {
   const auto done = std::make_shared<runtime::Event>(common_.env.executor());
   common_.scope.spawn(runtime::set_after(obey_and_catch_up(recall), done));
   co_await done->wait();
-  if (!answers_()) co_await check_answering();  // a handover may have overtaken a recall that was put off
   co_return net::Reply{wire::encode(net::Empty{}), {}};
 }
 
@@ -150,26 +147,6 @@ Task<void> Recalls::return_ranges(FilePtr file) {
   if (lease.shared) write_leases_.written_elsewhere(file->id());
   if (std::exchange(lease.held, std::nullopt)) file->quota.bytes = 0;  // the file may get another owner
   co_await purge_guard_.tell(file->id());
-}
-
-Task<void> Recalls::leave_all() {
-  const std::map<InodeId, FilePtr> open = files_.all();
-  for (const auto& [inode, file] : open) {
-    file->only_ours = false;
-    co_await return_ranges(file);
-  }
-  for (const InodeId inode : leases_.all_granted()) {
-    while (leases_.is_leaving(inode)) co_await clock_.changed.wait();
-    if (leases_.granted(inode) == LeaseMode::none) continue;
-    leases_.begin_leaving(inode);
-    co_await leases_.end_uses(inode);
-    if (const FilePtr file = files_.find(inode); file != nullptr && file->is_buffered())
-      (void)co_await write_back_.flush(file).result();
-    co_await held_.give_back(inode, Wanted::to_change);
-    leases_.drop(inode);
-    clock_.tick();
-    clock_.changed.notify_all();
-  }
 }
 
 Task<void> Recalls::give_back(meta::Recall recall, Wanted wanted) {

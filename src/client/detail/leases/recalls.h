@@ -19,13 +19,6 @@ class Recalls {
           WriteBack& write_back, Delegations& held, Promises& promises, InheritedLeases& inherited,
           LeaseSlices& slices);
 
-  // Has everything written back, and uses no lease any more. The leaders still count on them, and will ask.
-  Task<void> leave_all();
-  // During a handover two processes have the session, and a recall may reach either. Only one may answer.
-  void set_answering(bool answers) {
-    answer_while([answers] { return answers; });
-  }
-  void answer_while(std::function<bool()> answers) { answers_ = std::move(answers); }
   Result<void> check_answering() const;
 
  private:
@@ -51,7 +44,6 @@ class Recalls {
   Promises& promises_;
   InheritedLeases& inherited_;
   LeaseSlices& slices_;
-  std::function<bool()> answers_ = [] { return true; };
 };
 
 }  // namespace claudefs::client

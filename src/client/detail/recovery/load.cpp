@@ -16,7 +16,7 @@ PendingChange pending_change_of(SavedStep saved, std::vector<Buffer> chunks) {
 }
 
 void restore_file_handle(State& state, const SavedHandle& saved) {
-  const Handover::File& file = saved.file;
+  const SavedOpenFile& file = saved.file;
   Inode unknown;  // until Recovery::refresh_open_files()
   unknown.id = file.inode;
   unknown.type = FileType::regular;
@@ -31,6 +31,7 @@ void restore_file_handle(State& state, const SavedHandle& saved) {
   handle.file->unlinked = true;  // it may be, so a replay must keep it
   if (saved.name) handle.file->name = NameInDirectory{saved.name->directory, saved.name->name};
   adopt_locks(file, handle);
+  if (!saved.caller) handle.writer.reset();
   handle.conflicted = saved.conflicted;
   handle.close_failure = saved.close_failure.error();
   if (const std::optional<Error> unreported = saved.unreported.error()) {

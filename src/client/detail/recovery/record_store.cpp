@@ -291,6 +291,7 @@ void RecordStore::commit() {
 bool RecordStore::is_damaged() const { return std::atomic_ref(header().is_damaged).load() != 0; }
 void RecordStore::mark_damaged() { std::atomic_ref(header().is_damaged).store(1); }
 void RecordStore::clear_damage() { std::atomic_ref(header().is_damaged).store(0); }
+void RecordStore::freeze() { heap_->freeze(); }
 void RecordStore::trim() { heap_->trim(); }
 u64 RecordStore::used_bytes() const { return heap_->used_bytes(); }
 

@@ -12,9 +12,8 @@ namespace {
 // Other reactors number at most 65,536 handles ahead of the main one.
 constexpr u64 kNumbersAhead = 1 << 20;
 
-std::optional<Handover::Name> saved_name_of(const OpenFile& file) {
-  return file.name.transform(
-      [](const NameInDirectory& name) { return Handover::Name{name.first, name.second}; });
+std::optional<SavedName> saved_name_of(const OpenFile& file) {
+  return file.name.transform([](const NameInDirectory& name) { return SavedName{name.first, name.second}; });
 }
 
 SavedHandle saved_handle_of(HandleId id, const Handle& handle) {

@@ -1,49 +1,13 @@
-// The bodies of the client's records, named as their RecordKind. Only the same executable reads them.
+// The bodies of the client's records for pending changes, named as their RecordKind. Another release may read
+// them: docs/formats/mount-state.md.
 #pragma once
 
 #include "client/detail/replay/pending.h"
-#include "client/handover.h"
 #include "client/record_store.h"
+#include "client/saved_session.h"
 #include "meta/allowance.h"
-#include "meta/snapshots.h"
 
 namespace claudefs::client {
-
-struct SavedError {
-  Errc code = Errc::ok;  // ok: there is none
-  std::string text;
-  static SavedError of(const std::optional<Error>& error) {
-    return error ? SavedError{error->code, error->text} : SavedError();
-  }
-  std::optional<Error> error() const {
-    return code == Errc::ok ? std::nullopt : std::optional(Error{code, text});
-  }
-  static auto fields(auto& self) { return field_list(self.code, self.text); }
-};
-
-struct SavedSession {
-  SessionId id{};
-  u32 level = 0;
-  u64 request_bound = 0, handle_bound = 0;  // all numbers in use are lower
-  static auto fields(auto& self) {
-    return field_list(self.id, self.level, self.request_bound, self.handle_bound);
-  }
-};
-
-struct SavedHandle {
-  Handover::File file;
-  CallId call;  // that opened it
-  bool is_directory = false, past_cache = false, keep_access_time = false, conflicted = false;
-  std::optional<Caller> caller = {};  // of a directory: DirectoryHandle::opener
-  SavedError unreported = {}, close_failure = {};
-  std::optional<Handover::Name> name = {};
-  bool lacks_opener = false;
-  static auto fields(auto& self) {
-    return field_list(self.file, self.call, self.is_directory, self.past_cache, self.keep_access_time,
-                      self.conflicted, self.caller, self.unreported, self.close_failure, self.name,
-                      self.lacks_opener);
-  }
-};
 
 // A file that is open for writing or has buffered changes. Its bytes are the result of its writes and
 // erasures, in their order.
@@ -54,7 +18,7 @@ struct SavedFile {
   std::optional<u64> appended_from, request_appends_from;  // the first is without the request under way
   std::vector<meta::SetAttributes> attribute_changes;
   bool has_stale_pages = false, is_dropping_pages = false, is_removed = false;
-  std::optional<Handover::Name> name = {};
+  std::optional<SavedName> name = {};
   static auto fields(auto& self) {
     return field_list(self.inode, self.basis, self.written_at, self.changed_at, self.appended_from,
                       self.request_appends_from, self.attribute_changes, self.has_stale_pages,
@@ -108,7 +72,7 @@ struct SavedReplay {
     SessionId id{};  // 0: it has not expired
     std::vector<ShardId> shards;
     std::vector<InodeId> locked, unlinked, mapped, removed;
-    std::map<InodeId, Handover::Name> names = {};
+    std::map<InodeId, SavedName> names = {};
     static auto fields(auto& self) {
       return field_list(self.id, self.shards, self.locked, self.unlinked, self.mapped, self.removed,
                         self.names);
@@ -132,23 +96,11 @@ struct SavedReplayFile {
 // Failures that programs have yet to hear of: Delegations.
 struct SavedLosses {
   std::vector<InodeId> lost, conflicts;
-  std::map<InodeId, Handover::Name> lost_locks;
+  std::map<InodeId, SavedName> lost_locks;
   SavedError last_conflict, unreported;
   static auto fields(auto& self) {
     return field_list(self.lost, self.conflicts, self.lost_locks, self.last_conflict, self.unreported);
   }
-};
-
-struct SavedSnapshotId {
-  InodeId id{};
-  SnapshotInode inode;
-  static auto fields(auto& self) { return field_list(self.id, self.inode); }
-};
-
-struct SavedWindow {  // RecordKind::write_through
-  meta::SnapshotRef ref;
-  i64 until = 0;  // a runtime::Instant
-  static auto fields(auto& self) { return field_list(self.ref, self.until); }
 };
 
 // The shard may have set quota aside for them.
@@ -158,7 +110,7 @@ struct SavedAllowance {
   static auto fields(auto& self) { return field_list(self.shard, self.payers); }
 };
 
-// The checksum has shown that this executable wrote it.
+// The checksum has shown that a process with this kMountStateVersion wrote it.
 template <class Saved>
 Saved body_of(const RecordStore::Found& found) {
   Result<Saved> saved = wire::decode<Saved>(found.body);

@@ -30,7 +30,7 @@ Task<void> detach_idle_shards(State* state) {
 }
 
 Task<void> ClusterSession::detach(ShardId shard) {
-  if (level_ < meta::kSessionRoutesLevel || paused_ || replaying_ || !leaders_.is_attached(shard) ||
+  if (level_ < meta::kSessionRoutesLevel || replaying_ || !leaders_.is_attached(shard) ||
       leaders_.of(shard).reclaiming || !leaders_.is_idle_for(shard, kDetachAfter))
     co_return;
   leaders_.of(shard).detaching = true;

@@ -30,7 +30,6 @@ class RequestSequence {
     return Number(*this, value);
   }
 
-  bool all_answered() const { return outstanding_.empty(); }
   u64 last() const { return last_; }
   void continue_after(u64 last) { last_ = last; }
 

@@ -144,7 +144,6 @@ Task<bool> ClusterSession::lives_everywhere(SessionId session) {
 }
 
 Task<Result<void>> ClusterSession::apply_steps(ShardId shard, meta::ApplySteps batch) {
-  if (paused_) co_await until_not_paused();
   const RequestSequence::Number number = sequence_.next();
   const cluster::RequestId id = number.id(id_);
   batches_[shard] = id.sequence;
@@ -227,38 +226,6 @@ Task<Result<void>> ClusterSession::open() {
   chunk_io_ = make_chunk_io_(id_, key_);
   chunk_io_->set_codec(codec_of(volume_.policy));
   co_return Result<void>();
-}
-
-Task<Result<void>> ClusterSession::resume(Handover from) {
-  co_await find_volume();
-  id_ = from.session;
-  key_ = from.key;
-  sequence_.continue_after(from.last_request);
-  chunk_io_ = make_chunk_io_(id_, key_);
-  chunk_io_->set_codec(codec_of(volume_.policy));
-  co_return Result<void>();
-}
-
-Task<Result<void>> ClusterSession::pause(runtime::Duration patience) {
-  paused_ = !CFS_MUTANT(client_commands_after_handover);
-  const runtime::Instant until = common_.env.now() + patience;
-  while (!sequence_.all_answered()) {
-    if (common_.env.now() >= until) {
-      go_on();
-      co_return fail(Errc::busy, "the servers do not answer: see `claudefs status`");
-    }
-    co_await common_.env.executor().sleep(runtime::Duration(1'000'000));
-  }
-  co_return Result<void>();
-}
-
-void ClusterSession::go_on() {
-  paused_ = false;
-  gone_on_.notify_all();
-}
-
-Task<void> ClusterSession::until_not_paused() {
-  while (paused_) co_await gone_on_.wait();
 }
 
 Task<Result<void>> ClusterSession::renew(SessionId expired) {

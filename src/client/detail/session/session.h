@@ -11,7 +11,7 @@
 #include "client/detail/session/request_sequence.h"
 #include "client/detail/session/server_clock.h"
 #include "client/detail/snapshots/write_through.h"
-#include "client/handover.h"
+#include "client/snapshot_inode.h"
 #include "meta/mounted_volume.h"
 #include "meta/steps.h"
 #include "meta/timed_write.h"
@@ -90,12 +90,6 @@ class ClusterSession {
                  ShardLeaders& leaders, Endings on_end);
 
   Task<Result<void>> open();
-  Task<Result<void>> resume(Handover from);  // a session that another process has opened
-  // Another process goes on with the session, and numbers its requests after last_request(). The servers take
-  // requests of one number for the same. So commands wait from now on, until go_on(). Returns when all
-  // earlier ones are answered. Errors: busy (some are not, after `patience`).
-  Task<Result<void>> pause(runtime::Duration patience);
-  void go_on();
   template <class Op>
   Task<Result<typename Op::Reply>> ask(ShardId shard, Op op);
   // Executes `op` exactly once. If the session was fenced, sends `op` again under a new one, unless it
@@ -206,7 +200,6 @@ class ClusterSession {
   Task<Result<void>> attach(ShardId shard);  // before its first other request
   Task<Result<void>> until_detached(ShardId shard);
   Task<bool> lives_everywhere(SessionId session);
-  Task<void> until_not_paused();
 
   Common common_;
   cluster::Router& router_;
@@ -224,7 +217,6 @@ class ClusterSession {
   bool volume_asked_ = false;  // follow_volume() is under way
   std::shared_ptr<data::ChunkIo> chunk_io_;
   RequestSequence sequence_;
-  bool paused_ = false;
   runtime::Condition gone_on_;
   ServerClock server_clock_;
   Outage outage_;
@@ -263,7 +255,6 @@ Task<Result<typename Op::Reply>> ClusterSession::command(ShardId shard, Op op,
     if (!server_clock_.is_taken_by_all()) op.changed.reset();
   constexpr bool kIsLock = std::is_base_of_v<meta::SetLock, Op>;
   for (int attempt = 1;; ++attempt) {
-    if (paused_) co_await until_not_paused();
     if (replaying_) co_await replayed();
     if (store_again.precondition) co_await store_again.precondition();
     const SessionId used = id_;

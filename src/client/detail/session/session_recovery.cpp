@@ -11,10 +11,13 @@ Task<Result<void>> ClusterSession::recover(SessionId session, u32 level, u64 las
   if (session != SessionId{} && meta::volume_of(session) != volume_.id)
     co_return fail(Errc::stale, fmt::format("the volume '{}' was deleted", volume_.name));
   const meta::OpenSessionReply other = co_await router_.call(ShardId{0}, open_request());
-  if (session == SessionId{}) session = other.session;
+  id_ = session == SessionId{} ? other.session : session;
+  key_ = other.domain_key;
   level_ = level;
-  co_return co_await resume({.session = session, .last_request = last_request, .key = other.domain_key})
-      .result();
+  sequence_.continue_after(last_request);
+  chunk_io_ = make_chunk_io_(id_, key_);
+  chunk_io_->set_codec(codec_of(volume_.policy));
+  co_return Result<void>();
 }
 
 // A shard answers all requests of one number alike. So a request without an effect either gets the reply of

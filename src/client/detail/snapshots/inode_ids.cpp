@@ -29,9 +29,4 @@ void SnapshotInodeIds::pin(InodeId id) {
   if (find(id)) pinned_.insert(recent_.extract(id));
 }
 
-std::map<InodeId, SnapshotInode> SnapshotInodeIds::in_use() {
-  for (const InodeId id : open_()) pin(id);
-  return pinned_;
-}
-
 }  // namespace claudefs::client

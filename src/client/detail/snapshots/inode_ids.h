@@ -16,8 +16,6 @@ class SnapshotInodeIds {
   std::optional<SnapshotInode> find(InodeId id);
   void pin(InodeId id);  // while the kernel knows it
   void unpin(InodeId id) { recent_.insert(pinned_.extract(id)); }
-  // For a handover.
-  std::map<InodeId, SnapshotInode> in_use();
   void adopt(std::map<InodeId, SnapshotInode> ids) { pinned_ = std::move(ids); }
 
  private:

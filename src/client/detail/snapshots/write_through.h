@@ -12,12 +12,6 @@ class WriteThroughWindows {
   void begin(meta::SnapshotRef ref) { begin(ref, env_.now() + meta::kWriteThroughTimeout); }
   void begin(meta::SnapshotRef ref, runtime::Instant until);
   void end(meta::SnapshotRef ref);
-  std::vector<meta::SnapshotRef> under_way() const {
-    std::vector<meta::SnapshotRef> refs;
-    for (const auto& [volume, window] : windows_)
-      if (window.until && env_.now() < *window.until) refs.push_back({volume, window.id});
-    return refs;
-  }
   bool is_on() const {
     for (const auto& [volume, window] : windows_)
       if (window.until && env_.now() < *window.until) return true;

@@ -116,7 +116,7 @@ Task<void> Proxy::answer(u64 unique, int error) {
   if (unique != 0) (void)co_await write_kernel(unique, -error, std::vector<Buffer>());
 }
 
-Task<Result<KernelState>> Proxy::hand_over() {
+Task<Result<void>> Proxy::hand_over() {
   co_return fail(Errc::unsupported, "a mount with --failover cannot be replaced: unmount, and mount again");
 }
 
@@ -130,6 +130,7 @@ SessionStats Proxy::stats() const {
     sum.requests += stats.requests;
     sum.failed += stats.failed;
     sum.interrupted += stats.interrupted;
+    sum.is_initialised |= stats.is_initialised;
     sum.over_uring |= stats.over_uring;
     sum.allows_idmap |= stats.allows_idmap;
     sum.maps_direct_descriptors |= stats.maps_direct_descriptors;

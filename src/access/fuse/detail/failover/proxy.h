@@ -51,7 +51,7 @@ class Proxy final : public FailoverSession {
         client::FileSystem& files, SessionOptions options);
   Task<Result<void>> run() override;
   void close() override;
-  Task<Result<KernelState>> hand_over() override;
+  Task<Result<void>> hand_over() override;
   void take_back() override {}
   void take_over(const KernelState&) override;
   SessionStats stats() const override;

@@ -21,7 +21,6 @@ class OpenModes {
 
   void start(const fuse_init_in& offered);
   FileCache& cache() { return cache_; }
-  const PassthroughState& state() const { return state_; }
   void take_over(const PassthroughState& from);
   static PassthroughState load(client::RecordStore& records);  // of a dead process
 
