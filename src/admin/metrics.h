@@ -21,6 +21,12 @@ class MetricSet {
   using Labels = std::map<std::string, std::string>;
   void add(MetricKind kind, const std::string& name, const std::string& help, double value,
            Labels labels = {});
+  void counter(const std::string& name, const std::string& help, auto value) {
+    add(MetricKind::counter, name, help, static_cast<double>(value));
+  }
+  void gauge(const std::string& name, const std::string& help, auto value) {
+    add(MetricKind::gauge, name, help, static_cast<double>(value));
+  }
   void histogram(const std::string& name, const std::string& help, const Histogram& latencies,
                  const Labels& labels);
   // Returns the text exposition format, version 0.0.4.

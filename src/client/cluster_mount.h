@@ -45,6 +45,7 @@ class ClusterMount {
   const net::Client& rpc() const { return *rpc_; }  // after start()
   net::Client& rpc() { return *rpc_; }
   cluster::Router& router() { return *router_; }  // after start()
+  SessionId session() const { return session_; }  // the current one
   // After start(). Null with fewer than three reactors.
   const std::shared_ptr<cluster::Links>& links() const { return links_; }
   net::Stats rpc_stats() const;                                  // of all reactors
@@ -61,6 +62,7 @@ class ClusterMount {
   std::unique_ptr<net::Client> rpc_;
   std::unique_ptr<cluster::Router> router_;
   std::shared_ptr<cluster::Links> links_;
+  SessionId session_{};
   std::shared_ptr<data::ChunkIo> chunks_;
   std::unique_ptr<FileSystem> files_;
 };

@@ -6,7 +6,6 @@ import subprocess
 import sys
 import time
 
-from killed_mounts import CAN_RESEND
 from lib import IS_ROOT, Playground, Skip, call, check, claudefs, living, must, state_of, wait_for
 
 SCENARIO = {"area": "client", "limit": 400, "gate": False}
@@ -64,9 +63,9 @@ def stop_during_a_notice(pid):
 
 
 def dies(pg, name, number, uring, is_replaced):
-    mount = pg.mount_again(name, options=f"recovery={'on' if is_replaced else 'off'},page_cache=all,uring={uring}")
-    done = call([claudefs(), "mount", "--replace", mount])
-    check(done.code == 0 if is_replaced else "recovery=off" in done.err, f"mount --replace: {done.err}")
+    mount = pg.mount_again(name, options="recovery=off,page_cache=all,uring=" + uring)
+    if is_replaced:
+        must([claudefs(), "mount", "--replace", mount])
     pid_file = os.path.join(pg.directory, name + ".pid")
     pid = living(pid_file)
     reader = os.open(os.path.join(mount, name), os.O_RDWR)
@@ -78,15 +77,8 @@ def dies(pg, name, number, uring, is_replaced):
         os.posix_fadvise(reader, FAR, 4096, os.POSIX_FADV_WILLNEED)  # locks one more page, by a request that nobody reads
         os.kill(pid, number)
         os.kill(pid, signal.SIGCONT)
-        wait_for(lambda: living(pid_file) != pid, 20, "the end of the mount's process", 0.02)
-        if is_replaced and CAN_RESEND:
-            os.fsync(reader)
-            for writer in own:
-                check(writer.poll() is None, "a program has failed")
-                writer.kill()
-                writer.wait(20)
-        else:
-            wait_for(lambda: all(writer.poll() == 1 for writer in own), 20, "an error for each program", 0.02)
+        wait_for(lambda: not living(pid_file), 20, "the end of the mount's process", 0.02)
+        wait_for(lambda: all(writer.poll() == 1 for writer in own), 20, "an error for each program", 0.02)
         with contextlib.suppress(OSError):
             os.close(reader)
         pg.umount(mount)

@@ -3,18 +3,21 @@
 None of them notices more than a short pause, and everything that they wrote is there.
 """
 import contextlib
+import errno
 import os
+import re
 import shutil
 import signal
 import subprocess
 import sys
 import time
 from pathlib import Path
+from unittest import mock
 
 import trees
 from bad_cluster import one_line
-from lib import (IS_ROOT, Failure, Playground, call, check, check_timing, claudefs, clean_environment, living, must,
-                 note, stop_process, supervisors_of, tail, wait_for)
+from lib import (IS_ROOT, Failure, Playground, call, check, check_timing, children_of, claudefs, clean_environment,
+                 living, must, note, state_of, stop_process, supervisors_of, tail, wait_for)
 
 SCENARIO = {"area": "client", "limit": 400, "gate": True}
 
@@ -148,12 +151,34 @@ def executables_of(mount):
 def new_process_fails(mount, log):
     """The new executable gives way to the old one. If it serves, it also replaces the supervisor."""
     program, before = shutil.copy(claudefs(), log + ".claudefs"), executables_of(mount)
-    one_line(call([program, "mount", "--replace", "--cpus", "8191", mount], 60), "may use only CPUs")
+    with mock.patch.dict(os.environ, CLAUDEFS_BIN=program):
+        new_process_is_killed(mount, log)
     os.statvfs(mount)
     check(executables_of(mount) == before, f"the mount runs {executables_of(mount)}")
     must([program, "mount", "--replace", mount], 60)
     wait_for(lambda: len(serving(mount)) == 1, 20, "the end of the old process")
     check(executables_of(mount) == {os.path.realpath(program)}, f"the mount runs {executables_of(mount)}")
+
+
+def old_executable_is_unusable(mount, log):
+    """As if its libraries were gone. The mount must not rely on it when the new process dies."""
+    program = shutil.copy(claudefs(), log + ".claudefs")
+    must([program, "mount", "--replace", mount], 60)
+    wait_for(lambda: len(serving(mount)) == 1, 20, "the end of the old process")
+    os.chmod(program, 0o600)
+    new_process_is_killed(mount, log)
+    os.statvfs(mount)
+
+
+def supervisor_has_other_cpus(mount, log):
+    """As it has for a moment after `--replace --cpus`."""
+    cpus = sorted(os.sched_getaffinity(0))
+    must([claudefs(), "mount", "--replace", "--cpus", str(cpus[0]), mount], 60)
+    pid = living(log.removesuffix("log") + "pid")
+    (supervisor,) = wait_for(lambda: len(found := supervisors_of(pid)) == 1 and found, 20, "one supervisor")
+    os.sched_setaffinity(supervisor, cpus[-1:])
+    os.kill(pid, signal.SIGKILL)
+    os.statvfs(mount)
 
 
 def stops_before_the_answer(mount, log):
@@ -246,6 +271,129 @@ def survives(pg, bad_moment):
     check(holder.returncode == 0 and open(seen_by_other).read() == "afterwards", "the open file does not work any more")
     check(waiter.wait(60) == 0, "a program that waited does not get the lock")
     pg.umount(mount)
+
+
+def mount_words(pg, name, cluster_file):
+    os.mkdir(mount := os.path.join(pg.work, name + ".mnt"))
+    base = os.path.join(pg.directory, name)
+    return mount, base, [claudefs(), "mount", pg.address(1), mount, "--cluster", cluster_file, "-o", "uring=off",
+                         "--log-file", base + ".log", "--pid-file", base + ".pid"]
+
+
+def with_another_secret(text):
+    return re.sub(r'(secret = ")(.)', lambda found: found[1] + "01"[found[2] == "0"], text)
+
+
+def refused_before_the_pause(pg):
+    """A new process that could not serve leaves the mount to the old one."""
+    file = Path(shutil.copy(pg.cluster_file, pg.directory + "/own.toml"))
+    mount, base, words = mount_words(pg, "refused", file)
+    must(words, 60)
+    old = living(base + ".pid")
+
+    def refused(text, *options):
+        one_line(call([claudefs(), "mount", "--replace", *options, mount], 60), text)
+        check(living(base + ".pid") == old, f"the old process has ended before this error: {text}")
+
+    refused("may use only CPUs", "--cpus", "8191")
+    file.write_text(with_another_secret(file.read_text()))
+    refused(file.name)
+    file.unlink()
+    refused("no cluster file")
+    pg.umount(mount)
+
+
+def without_recovery(pg):
+    """A mount with recovery=off can be replaced, and still ends with its process."""
+    mount, pid_file = pg.mount_again("plain", options="recovery=off,uring=off"), os.path.join(pg.directory, "plain.pid")
+    with open(os.path.join(mount, "plain"), "wb", 0) as file:
+        file.write(b"before ")
+        must([claudefs(), "mount", "--replace", mount], 60)
+        file.write(b"after")
+        os.fsync(file.fileno())
+    check(Path(pg.mount, "plain").read_bytes() == b"before after", "the file differs")
+    os.kill(living(pid_file), signal.SIGKILL)
+    try:
+        os.statvfs(mount)
+        raise Failure("the mount has survived its process")
+    except OSError as error:
+        check(error.errno in (errno.ENOTCONN, errno.ECONNABORTED), f"a program gets {error}")
+    pg.umount(mount)
+
+
+def main_process_of_a_service(pg):
+    """systemd stops a service when that ends."""
+    mount, base, words = mount_words(pg, "service", pg.cluster_file)
+    with subprocess.Popen(["sh", "-c", 'SYSTEMD_EXEC_PID=$$ exec "$@" --foreground', "sh", *words]) as main:
+        try:
+            old = wait_for(lambda: living(base + ".pid"), 60, "the mount")
+            must([claudefs(), "mount", "--replace", mount], 60)
+            wait_for(lambda: old not in serving(mount), 20, "the end of the old process")
+            check(main.poll() is None, "the main process has ended")
+        finally:
+            main.terminate()
+    check(main.returncode == 0 and not os.path.ismount(mount), f"SIGTERM ends it with {main.returncode}")
+
+
+def from_outside_its_pid_namespace(pg):
+    """The mount cannot see what such a caller may do. So that gets no hold on the supervisor."""
+    if not IS_ROOT:
+        return
+    mount, base, words = mount_words(pg, "inner", pg.cluster_file)
+    with subprocess.Popen(["unshare", "--pid", "--fork", "sh", "-c", '"$@" && echo && read _', "sh", *words],
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as namespace:
+        check(namespace.stdout.readline(), "the mount fails")
+        (old,) = set(children_of(children_of(namespace.pid)[0]))
+        (supervisor,) = supervisors_of(old)
+        with mock.patch(f"{__name__}.serving", lambda _: {old} if state_of(old) not in ("Z", "gone") else set()):
+            with held_up_replace(mount, base + ".log") as command:
+                check(state_of(supervisor) in ("Z", "gone"), "the caller can give the old supervisor code to run")
+        check(command.wait(60) == 0, f"the command fails: {command.stderr.read()}")
+    os.statvfs(mount)
+    pg.umount(mount)
+
+
+def shards_of(pg, node):
+    names = (name for name in pg.node_metrics(node) if name.startswith("claudefs_raft_commit_index_total"))
+    return {int(re.findall(r"\d+", name)[-1]) for name in names}
+
+
+def degraded_cluster(context):
+    """A silent node does not lengthen the pause. Without the shard of an open file, the old process keeps the mount."""
+    pg = Playground(context.work, "degraded", nodes=4, mount=False).up().admit_older_clients()
+    mounts = [pg.mount_again("degraded", options="uring=off")]
+    if older := os.environ.get("CLAUDEFS_0_4_0"):
+        with mock.patch.dict(os.environ, CLAUDEFS_BIN=older):
+            mounts.append(pg.mount_again("degraded-older", options="uring=off"))
+    shards = {node: shards_of(pg, node) for node in range(1, 5)}
+    second = next(node for node in (2, 3, 4) if 0 not in shards[1] & shards[node])
+    for number in range(1000):
+        os.mkdir(directory := f"{mounts[0]}/{number}")
+        Path(directory, "file").touch()
+        if os.stat(f"{directory}/file").st_ino >> 44 & 0x3fff in shards[1] & shards[second]:
+            break
+    holders = [subprocess.Popen(["sh", "-c", 'exec 3< "$0"; echo; read _', f"{mount}/{number}/file"],
+                                stdin=subprocess.PIPE, stdout=subprocess.PIPE) for mount in mounts]
+    check(all(holder.stdout.readline() for holder in holders), "the file cannot be opened")
+    stopped = [pg.node_pid(1), pg.node_pid(second)]
+    try:
+        stop_process(stopped[0])
+        wait_for(lambda: "down" in call([claudefs(), "status", "--cluster", pg.cluster_file]).out, 60, "a node that is down")
+        wait_for(lambda: os.statvfs(mounts[0]), 60, "new leaders")
+        must([claudefs(), "mount", "--replace", mounts[0]], 60)
+        stop_process(stopped[1])
+        for mount in mounts:
+            before = serving(mount)
+            one_line(call([claudefs(), "mount", "--replace", mount], 60), "shard")
+            wait_for(lambda mount=mount, before=before: serving(mount) == before, 20, "only the old process")
+    finally:
+        for pid in stopped:
+            os.kill(pid, signal.SIGCONT)
+        for holder in holders:
+            holder.communicate(timeout=60)
+    for mount in mounts:
+        pg.umount(mount)
+    pg.destroy()
 
 
 def under_load(context, pg):
@@ -381,12 +529,20 @@ def unread_directory(pg):
 
 def run(context):
     pg = Playground(context.work).up()
-    context.steps.run("under_load", under_load, context, pg, limit=context.pick(200, 200, 1200))
-    context.steps.run("shared_file", shared_file, context, pg, limit=context.pick(200, 200, 600))
-    context.steps.run("changing_files", changing_files, context, pg, limit=context.pick(200, 200, 600))
-    context.steps.run("cached_metadata", cached_metadata, pg, limit=200)
-    context.steps.run("unread_directory", unread_directory, pg, limit=120)
+
+    def step(name, function, *arguments, limit=120):
+        if not context.only or name in context.only:
+            context.steps.run(name, function, *arguments, limit=limit)
+
+    step("under_load", under_load, context, pg, limit=context.pick(200, 200, 1200))
+    for each in (shared_file, changing_files):
+        step(each.__name__, each, context, pg, limit=context.pick(200, 200, 600))
+    for each in (cached_metadata, unread_directory, refused_before_the_pause, without_recovery,
+                 main_process_of_a_service, from_outside_its_pid_namespace):
+        step(each.__name__, each, pg, limit=200)
+    if context.pick(False, True, True):
+        step("degraded_cluster", degraded_cluster, context, limit=200)
     for bad_moment in (two_at_once, command_is_killed, new_process_is_killed, new_process_hangs, new_process_fails,
-                       stops_before_the_answer, without_capabilities, through_a_bind_mount, times_out, from_inside,
-                       from_a_job):
-        context.steps.run(bad_moment.__name__, survives, pg, bad_moment, limit=120)
+                       old_executable_is_unusable, supervisor_has_other_cpus, stops_before_the_answer,
+                       without_capabilities, through_a_bind_mount, times_out, from_inside, from_a_job):
+        step(bad_moment.__name__, survives, pg, bad_moment)

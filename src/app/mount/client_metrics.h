@@ -3,7 +3,6 @@
 
 #include "access/fuse/session.h"
 #include "admin/metrics.h"
-#include "app/mount/mount_recovery.h"
 #include "client/cluster_mount.h"
 #include "data/disk_cache.h"
 
@@ -11,6 +10,5 @@ namespace claudefs::app {
 
 void collect_client(client::ClusterMount& client, const access::fuse::SessionStats& fuse,
                     const std::optional<data::DiskCacheStats>& disk_cache, admin::MetricSet& set);
-void collect_recovery(const MountRecovery::Status& status, admin::MetricSet& set);
 
 }  // namespace claudefs::app

@@ -1,6 +1,7 @@
 #include "app/mount/container_init.h"
 
 #include <signal.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -31,13 +32,14 @@ bool reap_children(pid_t first, int* exit_status) {
   }
 }
 
-// Process 1 adopts the supervisor of a dead process, and the serving process of a dead supervisor. Other
+// The init adopts the supervisor of a dead process, and the serving process of a dead supervisor. Other
 // children do not count.
 [[noreturn]] void act_as_init(pid_t first, const sigset_t& signals) {
   // A process has no command line during execve, so one look may miss it.
   constexpr timespec kRound{.tv_sec = 1, .tv_nsec = 0}, kSecondLook{.tv_sec = 0, .tv_nsec = 100'000'000};
   // memory.oom.group would kill this process, and so the supervisor. It needs CAP_SYS_RESOURCE.
   std::ofstream("/proc/self/oom_score_adj") << -1000;
+  ::closefrom(STDERR_FILENO + 1);
   int exit_status = 0, stop = 0;
   for (int rounds_alone = 0; rounds_alone < 2;) {
     const int signal = ::sigtimedwait(&signals, nullptr, rounds_alone == 0 ? &kRound : &kSecondLook);
@@ -59,8 +61,14 @@ bool reap_children(pid_t first, int* exit_status) {
 
 }  // namespace
 
-Result<void> fork_if_init() {
-  if (::getpid() != 1) return {};
+bool is_main_process_of_service() {
+  const char* const started = std::getenv("SYSTEMD_EXEC_PID");
+  return started != nullptr && std::atoi(started) == ::getpid();
+}
+
+Result<void> fork_below_init() {
+  ::prctl(PR_SET_CHILD_SUBREAPER, 1);
+  ::prctl(PR_SET_PDEATHSIG, 0);  // the child notices if the command that waits for it has ended
   sigset_t signals, before;
   ::sigemptyset(&signals);
   for (const int signal : {SIGCHLD, SIGHUP, SIGINT, SIGTERM}) ::sigaddset(&signals, signal);

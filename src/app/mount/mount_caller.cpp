@@ -4,7 +4,6 @@
 #include <linux/openat2.h>
 #include <pthread.h>
 #include <sched.h>
-#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -14,8 +13,7 @@
 #include <functional>
 #include <thread>
 
-#include <fmt/format.h>
-
+#include "app/mount/mount_paths.h"
 #include "app/process/process.h"
 #include "base/log.h"
 
@@ -27,19 +25,13 @@ struct MountCalls {
   std::string mount_point;
   int mount_namespace = -1;
   std::string device;
-  std::function<void(MountCalls&, int root)> run;
+  std::vector<std::string> names;
   std::atomic<u32> thread = 0;
   std::atomic<bool> has_ended = false;
 };
 
 bool enter_namespace(int mount_namespace) {
   return mount_namespace < 0 || (::unshare(CLONE_FS) == 0 && ::setns(mount_namespace, CLONE_NEWNS) == 0);
-}
-
-bool lies_on(int directory, const std::string& device) {
-  struct statx found{};
-  return ::statx(directory, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &found) == 0 &&
-         fmt::format("{}:{}", found.stx_dev_major, found.stx_dev_minor) == device;
 }
 
 // Returns -1 if there is no such directory, or if nobody waits any more.
@@ -52,13 +44,15 @@ int open_until_in_place(const MountCalls& calls, int parent, const std::string& 
   return -1;
 }
 
-void walk_down(const MountCalls& calls, int root, const std::vector<std::string>& names) {
-  int directory = ::dup(root);
-  for (const std::string& name : names) {
-    if (directory < 0) return;
-    ::close(std::exchange(directory, open_until_in_place(calls, directory, name)));
-  }
+// Returns false if it cannot open the mount point.
+bool walk_down(const MountCalls& calls) {
+  int directory = ::open(calls.mount_point.c_str(), O_PATH | O_DIRECTORY);
+  if (directory < 0) return false;
+  if (lies_on(directory, calls.device))
+    for (const std::string& name : calls.names)
+      if (directory >= 0) ::close(std::exchange(directory, open_until_in_place(calls, directory, name)));
   if (directory >= 0) ::close(directory);
+  return true;
 }
 
 // The caller relies on the calls, so `step` is repeated while its last error is a lack of resources.
@@ -72,14 +66,6 @@ bool run_with_resources(const MountCalls& calls, const std::function<bool()>& st
   return false;
 }
 
-bool call_mount(MountCalls& calls) {
-  const int root = ::open(calls.mount_point.c_str(), O_PATH | O_DIRECTORY);
-  if (root < 0) return false;
-  if (lies_on(root, calls.device)) calls.run(calls, root);
-  ::close(root);
-  return true;
-}
-
 void* run_thread(void* argument) {
   const std::unique_ptr<std::shared_ptr<MountCalls>> share(
       static_cast<std::shared_ptr<MountCalls>*>(argument));
@@ -88,7 +74,7 @@ void* run_thread(void* argument) {
   // If this thread kept /dev/fuse open, it would wait for ever for the answer of a process that is killed.
   if (run_with_resources(calls, [&] { return enter_namespace(calls.mount_namespace); }) &&
       run_with_resources(calls, [] { return give_up_descriptors().has_value(); }))
-    run_with_resources(calls, [&] { return call_mount(calls); });
+    run_with_resources(calls, [&] { return walk_down(calls); });
   calls.has_ended = true;
   return nullptr;
 }
@@ -96,10 +82,9 @@ void* run_thread(void* argument) {
 class CallerThread final : public access::fuse::MountCaller {
  public:
   // Nobody joins the thread, because it may wait for an answer of the caller's loop.
-  CallerThread(const access::fuse::MountOptions& mount, std::string device,
-               std::function<void(MountCalls&, int root)> run)
+  CallerThread(const access::fuse::MountOptions& mount, std::string device, std::vector<std::string> names)
       : calls_(std::make_shared<MountCalls>(mount.mount_point, mount.mount_namespace, std::move(device),
-                                            std::move(run))) {
+                                            std::move(names))) {
     start();
   }
   ~CallerThread() override { calls_->has_ended = true; }
@@ -130,9 +115,7 @@ class CallerThread final : public access::fuse::MountCaller {
 
 std::unique_ptr<access::fuse::MountCaller> start_walk(const access::fuse::MountOptions& mount,
                                                       std::string device, std::vector<std::string> names) {
-  return std::make_unique<CallerThread>(
-      mount, std::move(device),
-      [names = std::move(names)](MountCalls& calls, int root) { walk_down(calls, root, names); });
+  return std::make_unique<CallerThread>(mount, std::move(device), std::move(names));
 }
 
 }  // namespace claudefs::app

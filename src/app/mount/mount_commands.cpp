@@ -4,6 +4,7 @@
 
 #include "app/mount/mount_caller.h"
 #include "app/mount/mount_page_cache.h"
+#include "app/mount/thread_states.h"
 #include "app/mount/unmount_sync.h"
 #include "app/mount/upgrade.h"
 #include "base/log.h"
@@ -16,18 +17,34 @@ namespace {
 
 using namespace std::chrono_literals;
 
-// If the cluster is down, programs are not paused at all.
-runtime::Task<Result<void>> pause_for_upgrade(Mount& mount, int connection) {
-  if (!mount.sites) co_await mount.client->router().refresh();
+const Error kNotTaken{Errc::cancelled, "the other process did not take it"};
+
+// Returns the new process's reply.
+runtime::Task<Result<Buffer>> offer(Mount& mount, int connection, HandoverAnswer answer) {
+  Result<Buffer> reply = fail(kNotTaken);
+  co_await mount.reactor.env().offload().run([&] {
+    if (send_message(connection, wire::encode(answer))) reply = receive_message(connection);
+  });
+  co_return reply ? reply : fail(kNotTaken);
+}
+
+// Programs pause only after both processes have reached the cluster.
+runtime::Task<Result<void>> pause_for_upgrade(Mount& mount, int connection, bool is_trusted) {
+  co_await mount.client->router().refresh();
+  save_options(mount);
+  MountDaemonOptions options = mount.options;
+  if (!is_trusted)
+    options.saved_spec.clear();  // the records have the secret, so it must show that it knows it
+  const Buffer secret =
+      co_await offer(mount, connection, {{}, wire::encode(options), mount.client->session()});
+  if (!is_trusted && secret.text() != secret_of(options.spec))
+    co_return fail(Errc::not_permitted,
+                   "the cluster file has changed: run this in the mount's PID namespace");
   co_await mount.client->files().prepare_handover();
   co_await mount.session->hand_over();
   Result<void> ready = co_await mount.client->files().prepare_handover().result();
   // The new process confirms that it has started its timer, so it cannot keep the link for ever.
-  if (ready) ready = send_message(connection, wire::encode(HandoverAnswer()));
-  if (ready)
-    co_await mount.reactor.env().offload().run([&] {
-      if (!receive_message(connection)) ready = fail(Errc::cancelled, "the other process did not take it");
-    });
+  if (ready && !co_await offer(mount, connection, {}).result()) ready = fail(kNotTaken);
   if (!ready) mount.session->take_back();
   co_return ready;
 }
@@ -38,24 +55,31 @@ runtime::Task<Result<void>> leave_mount(Mount& mount, AskedMount asked) {
   MountLife& life = mount.recovery->life();
   if (std::ranges::count(asked.question.state_versions, client::kMountStateVersion) == 0)
     co_return fail(Errc::unsupported, "an older release cannot take this mount: unmount, and mount again");
-  if (asked.pid != 0 && !has_own_capabilities(asked.pid))
+  const bool is_trusted = asked.pid != 0;  // otherwise it is in a PID namespace that this process cannot see
+  if (is_trusted && !has_own_capabilities(asked.pid))
     co_return fail(Errc::not_permitted, "this command lacks capabilities that the mount's process has");
+  if (mount.sites) co_await mount.session->hand_over();  // it says why it cannot
   if (!mount.recovery->can_restart())
     co_return fail(Errc::unsupported, recovery_status(mount).why + ": unmount, and mount again");
-  for (const runtime::Instant until = env.now() + 5s; !mount.recovery->is_settled() && env.now() < until;)
+  for (const runtime::Instant until = env.now() + 5s; !life.is_settled() && env.now() < until;)
     co_await env.executor().sleep(10ms);
   if (life.phase != MountPhase::serving)
     co_return fail(Errc::busy, "the mount is being restarted or replaced: try again");
   life.enter(MountPhase::pausing);
-  if (Result<void> paused = co_await pause_for_upgrade(mount, asked.connection).result(); !paused) {
+  // Whoever has the descriptors decides what the supervisor runs, and with which options.
+  bool may_return = false;
+  co_await env.offload().run([&] { may_return = is_trusted && mount.recovery->can_start_again(); });
+  if (Result<void> paused = co_await pause_for_upgrade(mount, asked.connection, is_trusted).result();
+      !paused) {
     life.enter(MountPhase::serving);
     co_return paused;
   }
-  co_await close_socket(mount);  // the exit may wait for the next process, which needs both addresses
+  co_await close_socket(mount,
+                        mount.socket);  // the exit may wait for the next process, which needs both addresses
   co_await mount.metrics.stop();
   mount.client->files().commit_records();
-  log::info("mount", "another process serves the mount now");
-  mount.recovery->leave_to(asked.connection, static_cast<pid_t>(asked.pid));
+  log::info("mount", "another process serves the mount now", {log::kv("may_return", may_return)});
+  mount.recovery->leave_to(asked.connection, static_cast<pid_t>(asked.pid), may_return);
 }
 
 runtime::Task<void> hand_over(Mount& mount, AskedMount asked) {
@@ -130,12 +154,27 @@ runtime::Task<void> accept_unmount(Mount& mount, AskedMount asked) {
     mount.abandoned = true;
     set_mount_patience(mount, kLastPatience);
   }
+  // The replies are far smaller than the socket's buffer, so this does not block.
+  const auto report = [&](const Result<void>& synced) {
+    MountAnswer reply{.unmount_accepted = true};
+    if (!synced) {
+      log::error("mount", "some writes could not be written back",
+                 {log::kv("error", synced.error().to_string())});
+      reply.code = synced.error().code;
+      reply.error = synced.error().text;
+    }
+    const bool sent = send_message(asked.connection, wire::encode(reply)).has_value();
+    if (!sent) keep_unreported(mount, synced);  // the command may have timed out, and its next run must fail
+    return sent;
+  };
+  report({});
+  if (report(co_await sync_mount(mount).result())) {
+    while (!mount.abandoned && !has_input_within(asked.connection, 0))
+      co_await mount.reactor.env().executor().sleep(5ms);
+    if (!mount.abandoned) report(co_await sync_mount(mount).result());
+  }
   // If this was the last mount point, the connection stays open, so that the command sees this process exit.
-  const int until_exit = ::dup(asked.connection);
-  const auto sync = [&mount] { return sync_mount(mount); };
-  co_await serve_unmount(mount.reactor.env(), sync, &mount.abandoned, asked.connection,
-                         [&mount](const Result<void>& synced) { keep_unreported(mount, synced); });
-  if (is_mounted(mount)) ::close(until_exit);
+  if (is_mounted(mount)) ::close(asked.connection);
 }
 
 // The reply is far smaller than the socket's buffer, so this does not block.
@@ -185,8 +224,8 @@ void open_socket(Mount& mount) {
   });
 }
 
-runtime::Task<void> close_socket(Mount& mount) {
-  co_await mount.reactor.env().offload().run([&mount] { mount.socket.reset(); });
+runtime::Task<void> close_socket(Mount& mount, std::unique_ptr<MountSocket>& socket) {
+  co_await mount.reactor.env().offload().run([&socket] { socket.reset(); });
 }
 
 }  // namespace claudefs::app

@@ -7,6 +7,6 @@ namespace claudefs::app {
 
 void open_socket(Mount& mount);
 // That may take two seconds, if somebody has connected and says nothing.
-runtime::Task<void> close_socket(Mount& mount);
+runtime::Task<void> close_socket(Mount& mount, std::unique_ptr<MountSocket>& socket);
 
 }  // namespace claudefs::app

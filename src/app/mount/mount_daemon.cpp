@@ -16,15 +16,12 @@
 #include "app/mount/thread_states.h"
 #include "app/process/process.h"
 #include "app/process/signals.h"
-#include "app/server/server_budgets.h"
 #include "base/log.h"
-#include "client/cluster_mount.h"
-#include "data/disk_cache.h"
 #include "manage/core/cluster_access.h"
 #include "manage/core/enrolment.h"
 #include "manage/core/unrecorded_reads.h"
-#include "manage/local/mount_socket.h"
 #include "manage/local/mount_table.h"
+#include "runtime/deadline.h"
 #include "runtime/isolated_file.h"
 
 namespace claudefs::app {
@@ -42,10 +39,11 @@ void renew_certificate(Mount& mount, const std::string& cluster_file, client::Cl
 
 void add_standby(Mount& mount) {
   const FailoverOptions& failover = *mount.options.failover;
+  const std::string& file = mount.options.failover_file;
   mount.standby = std::make_unique<client::ClusterMount>(mount.reactor.env(), standby_settings_of(mount));
-  if (failover.spec.enrolled) renew_certificate(mount, failover.cluster_file, mount.standby.get());
+  if (failover.spec.enrolled) renew_certificate(mount, file, mount.standby.get());
   const SiteMonitor::Site first{.client = mount.client.get(), .cluster_file = mount.options.cluster_file};
-  const SiteMonitor::Site second{.client = mount.standby.get(), .cluster_file = failover.cluster_file};
+  const SiteMonitor::Site second{.client = mount.standby.get(), .cluster_file = file};
   mount.sites.emplace(mount.reactor.env(), std::array{first, second}, failover.after_seconds);
 }
 
@@ -194,30 +192,16 @@ runtime::Task<void> reopen_metrics(Mount& mount) {
   }
 }
 
-// A command that follows `mount` at once must reach this process.
-runtime::Task<void> wait_for_socket(Mount* mount) {
-  runtime::Env& env = mount->reactor.env();
-  const runtime::Instant deadline = env.now() + 3s;
-  while (mount->socket && !mount->socket->is_listening() && env.now() < deadline)
-    co_await env.executor().sleep(10ms);
-}
-
 runtime::Task<void> poll_recovery(Mount& mount) {
   for (;;) {
     mount.recovery->poll(mount.session->stats(), mount.options.failover.has_value());
     obey_earlier_stop(mount);
-    if (!mount.client->files().is_recovering())
-      save_options(mount);  // it commits, which must not happen before recover()
-    else if (mount.client->files().is_refused())
+    if (mount.recovery->is_settled())
+      save_options(mount);  // not earlier: a failed upgrade must leave the old ones
+    else if (mount.client->files().is_recovering() && mount.client->files().is_refused())
       mount.recovery->note_refusal();
     co_await mount.reactor.env().executor().sleep(mount.recovery->is_settled() ? 1s : 10ms);
   }
-}
-
-// The volume's policy may ask for more later, so this keeps looking.
-runtime::Task<void> report_page_cache_fallback(Mount& mount) {
-  while (!mount.session->stats().maps_direct_descriptors && !log_page_cache_fallback(mount))
-    co_await mount.reactor.env().executor().sleep(1s);
 }
 
 // If the statfs of umount(8) fails, it runs our helper, which must report the same error.
@@ -330,15 +314,22 @@ Result<void> attach(Mount& mount) {
 
 // No successor could continue before the kernel's first request is answered.
 runtime::Task<void> announce(Mount& mount, Result<void>* outcome) {
+  runtime::Env& env = mount.reactor.env();
   while (!mount.session->stats().is_initialised || !mount.recovery->is_settled())
-    co_await mount.reactor.env().executor().sleep(mount.options.recovery ? 10ms : 1ms);
-  co_await wait_for_socket(&mount);
+    co_await env.executor().sleep(mount.options.recovery ? 10ms : 1ms);
+  // A command that follows `mount` at once must reach this process.
+  for (const runtime::Instant end = env.now() + 3s;
+       mount.socket && !mount.socket->is_listening() && env.now() < end;)
+    co_await env.executor().sleep(10ms);
   log::info("mount", mount.options.recovery ? "took over the mount" : "mounted",
             {log::kv("volume", mount.options.volume), log::kv("at", mount.options.mount.mount_point),
              log::kv("metrics", mount.metrics.address())});
-  if (!mount.options.on_mounted || mount.options.on_mounted()) co_return;
-  *outcome = fail(Errc::cancelled, "whoever asked for this mount has ended");
-  mount.unmounting.spawn(detach_and_close(mount, false));
+  if (mount.options.on_mounted && !mount.options.on_mounted()) {
+    *outcome = fail(Errc::cancelled, "whoever asked for this mount has ended");
+    mount.unmounting.spawn(detach_and_close(mount, false));
+  }
+  if (mount.options.recovery && !mount.options.confirm_upgrade)
+    co_await report_own_restart(mount, mount.client.get(), false);
 }
 
 runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
@@ -366,7 +357,6 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   reporting.spawn(announce(mount, &announced));
   if (is_successor) {
     mount.unmounting.spawn(release_waiting_commands(mount));
-    if (!mount.options.confirm_upgrade) reporting.spawn(report_when_served(mount));
     // Not earlier: before Linux commit f8fce75fedf7, a fatal signal can free a resent request that is unread.
     (void)access::fuse::resend_requests(mount.fuse);
   }
@@ -403,34 +393,8 @@ runtime::Task<Result<void>> drain_and_stop(Mount& mount) {
   co_return drained;
 }
 
-runtime::Task<void> stop_standby_client(Mount& mount, runtime::Event* done) {
-  (void)co_await mount.standby->stop();  // sync_mount() has reported its errors
-  done->set();
-}
-
-// Its changes are durable or abandoned by now, so a site that is down must not delay the exit.
-runtime::Task<void> stop_standby(Mount& mount) {
+runtime::Task<Result<void>> connect_and_serve(Mount& mount) {
   runtime::Env& env = mount.reactor.env();
-  mount.standby->set_patience(1s);
-  runtime::Event done(env.executor());
-  runtime::Scope stopping(env.executor());
-  stopping.spawn(stop_standby_client(mount, &done));
-  (void)co_await done.wait_until(env.now() + 2s);
-}
-
-}  // namespace
-
-runtime::Task<Result<void>> serve_mount(runtime::Reactor& reactor, MountDaemonOptions options) {
-  Mount mount(reactor, std::move(options));
-  add_disk_cache(mount);
-  mount.signed_gets = objects::open_signed_gets(reactor.env());
-  mount.client = std::make_unique<client::ClusterMount>(reactor.env(), settings_of(mount));
-  Mount* at = &mount;
-  if (mount.options.spec.enrolled) renew_certificate(mount, mount.options.cluster_file, mount.client.get());
-  if (mount.options.failover && !mount.options.recovery) add_standby(mount);
-  reactor.on_signal([at](int signal) { request_stop(*at, signal); });
-  const sigset_t blocked = launch_signals();
-  ::pthread_sigmask(SIG_UNBLOCK, &blocked, nullptr);
   if (mount.options.recovery) {
     const Result<void> resumable = mount.recovery->check_resumable(mount.options.failover.has_value());
     if (resumable) {
@@ -438,13 +402,8 @@ runtime::Task<Result<void>> serve_mount(runtime::Reactor& reactor, MountDaemonOp
       mount.fuse = ::dup(mount.recovery->held()[kHeldDevice]);
     }
     obey_earlier_stop(mount);
-    const Result<bool> serves = co_await succeed_dead_process(mount, resumable).result();
-    if (!serves.value_or(false)) {
-      reactor.on_signal(nullptr);
-      co_await mount.unmounting.join();
-      log::info("mount", "ended", {log::kv("at", mount.options.mount.mount_point)});
-      co_return serves ? Result<void>() : fail(serves.error());
-    }
+    if (const bool serves = co_await succeed_dead_process(mount, resumable); !serves)
+      co_return Result<void>();
   }
   Result<void> outcome;
   if (!mount.options.recovery) outcome = co_await find_cluster(mount).result();
@@ -460,19 +419,39 @@ runtime::Task<Result<void>> serve_mount(runtime::Reactor& reactor, MountDaemonOp
     mount.client->set_patience(1s);  // there is nothing to write back, and the user has waited long enough
   if (mount.sites) mount.sites->stop();
   co_await mount.metrics.stop();
-  co_await close_socket(mount);
+  co_await close_socket(mount, mount.socket);
   if (mount.fuse >= 0) ::close(std::exchange(mount.fuse, -1));
   const Result<void> flushed = co_await drain_and_stop(mount).result();
-  if (mount.standby) co_await stop_standby(mount);
+  if (mount
+          .standby) {  // its changes are durable or abandoned, so a site that is down must not delay the exit
+    mount.standby->set_patience(1s);
+    (void)co_await runtime::with_deadline(env.executor(), env.now() + 2s, mount.standby->stop()).result();
+  }
   if (mount.disk_cache) co_await mount.disk_cache->stop();
-  reactor.on_signal(nullptr);
-  co_await mount.unmounting.join();
   if (!outcome && mount.session) log::error("mount", outcome.error().text);
   if (!flushed) {
     log::error("mount", "some writes could not be written back",
                {log::kv("error", flushed.error().to_string())});
     if (outcome) outcome = flushed;
   }
+  co_return outcome;
+}
+
+}  // namespace
+
+runtime::Task<Result<void>> serve_mount(runtime::Reactor& reactor, MountDaemonOptions options) {
+  Mount mount{reactor, std::move(options)};
+  add_disk_cache(mount);
+  mount.signed_gets = objects::open_signed_gets(reactor.env());
+  mount.client = std::make_unique<client::ClusterMount>(reactor.env(), settings_of(mount));
+  if (mount.options.spec.enrolled) renew_certificate(mount, mount.options.cluster_file, mount.client.get());
+  if (mount.options.failover && !mount.options.recovery) add_standby(mount);
+  reactor.on_signal([&mount](int signal) { request_stop(mount, signal); });
+  const sigset_t blocked = launch_signals();
+  ::pthread_sigmask(SIG_UNBLOCK, &blocked, nullptr);
+  const Result<void> outcome = co_await connect_and_serve(mount).result();
+  reactor.on_signal(nullptr);
+  co_await mount.unmounting.join();
   log::info("mount", "ended", {log::kv("at", mount.options.mount.mount_point)});
   co_return outcome;
 }

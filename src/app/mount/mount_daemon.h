@@ -6,7 +6,6 @@
 #include "access/fuse/session.h"
 #include "app/mount/cache_directory.h"
 #include "app/mount/mount_recovery.h"
-#include "app/mount/upgrade.h"
 #include "app/process/metrics_page.h"
 #include "app/process/transport.h"
 #include "client/file_system.h"
@@ -19,7 +18,6 @@ namespace claudefs::app {
 
 struct FailoverOptions {
   cluster::ClusterSpec spec;
-  std::string cluster_file;
   unsigned after_seconds = 30;
 };
 
@@ -60,8 +58,9 @@ struct MountDaemonOptions {
 
   // Of a successor.
   std::shared_ptr<MountRecovery> recovery;
-  decltype(TakenMount::confirm) confirm_upgrade;  // empty after a crash
-  std::string number;                             // the kernel's number of the file system
+  // Empty after a crash. Call it once the cluster has answered: a late process is killed. It may block.
+  std::function<Result<void>(MountLife&)> confirm_upgrade;
+  std::string number;  // the kernel's number of the file system
   net::Birth birth = net::Birth::none;
   // The cluster files, for the case that they are gone by then. They hold secrets, as the process does.
   std::string saved_spec, saved_failover_spec, failover_file;

@@ -106,19 +106,13 @@ bool SiteMonitor::standby_has_changes() const {
 }
 
 void SiteMonitor::collect(const access::fuse::FailoverStats& stats, admin::MetricSet& set) const {
-  const auto counter = [&set](const char* name, const char* help, u64 value) {
-    set.add(admin::MetricKind::counter, name, help, static_cast<double>(value));
-  };
-  const auto gauge = [&set](const char* name, const char* help, bool value) {
-    set.add(admin::MetricKind::gauge, name, help, value ? 1 : 0);
-  };
-  counter("claudefs_failover_moves_total", "Moves of the mount to its other site.", stats.moves);
-  counter("claudefs_failover_stale_files_total", "Open files that did not survive a move.",
-          stats.stale_files);
-  gauge("claudefs_failover_active", "1 if the mount uses its failover site.", current_ == 1);
-  gauge("claudefs_failover_standby_up", "1 if the site that is not in use answers.", standby_answers());
-  gauge("claudefs_failover_uncommitted", "1 if changes wait for the site that is not in use.",
-        standby_has_changes());
+  set.counter("claudefs_failover_moves_total", "Moves of the mount to its other site.", stats.moves);
+  set.counter("claudefs_failover_stale_files_total", "Open files that did not survive a move.",
+              stats.stale_files);
+  set.gauge("claudefs_failover_active", "1 if the mount uses its failover site.", current_ == 1);
+  set.gauge("claudefs_failover_standby_up", "1 if the site that is not in use answers.", standby_answers());
+  set.gauge("claudefs_failover_uncommitted", "1 if changes wait for the site that is not in use.",
+            standby_has_changes());
 }
 
 }  // namespace claudefs::app

@@ -19,13 +19,14 @@ enum class MountPhase : u32 {
 struct MountLife {
   static constexpr u32 kMaxFailedRestarts = 20;  // then the mount ends
   void enter(MountPhase next);                   // checks the transition
+  bool is_settled() const { return phase == MountPhase::serving || phase == MountPhase::pausing; }
 
   std::atomic<MountPhase> phase;
   std::atomic<u32> supervisor, last_supervisor;  // numbers; only the first may start a successor
   std::atomic<int> server;                       // its process ID, as the supervisor sees it; 0: unknown
   std::atomic<int> stop, fault;                  // signals that asked for an unmount, and crashed the server
   std::atomic<u32> restarts, failed_restarts, crashes;  // the last two in a row
-  std::atomic<bool> has_upgrade_failed;
+  std::atomic<bool> ends_with_server;                   // recovery=off, or there are no records
 };
 static_assert(sizeof(MountLife) == 40);
 

@@ -3,12 +3,10 @@
 #include <algorithm>
 #include <charconv>
 #include <filesystem>
-#include <functional>
 #include <iterator>
+#include <ranges>
 
-#include <fmt/format.h>
-
-#include "access/fuse/mount.h"
+#include <fmt/ranges.h>
 
 namespace claudefs::app {
 namespace {
@@ -51,11 +49,7 @@ constexpr std::string_view kWithoutEffect[] = {"",
                                                "intr",
                                                "fg"};
 
-struct Warning {
-  std::string_view name;
-  std::string_view why;
-};
-constexpr Warning kSurprising[] = {
+const std::map<std::string_view, std::string_view> kSurprising{
     {"uid", "files have their real owners"},
     {"gid", "files have their real groups"},
     {"umask", "files have their real modes"},
@@ -83,58 +77,60 @@ bool continues_list(std::string_view option, std::string_view rest) {
          rest.find_first_of("0123456789") == 0;
 }
 
-using Apply = std::function<void(MountSettings&, const std::string& value)>;
-struct Setting {
-  std::string_view name;
-  Apply apply;
+std::map<std::string_view, bool*> switches_of(MountSettings& settings) {
+  MountDaemonOptions& daemon = settings.daemon;
+  return {{"remount", &settings.remount},
+          {"nonempty", &daemon.mount.allow_not_empty},
+          {"allow_other", &daemon.mount.insist_on_others},
+          {"allow_root", &settings.only_owner},
+          {"kernel_writeback", &daemon.session.kernel_writeback},
+          {"kernel_tls", &daemon.network.kernel_tls},
+          {"close_to_open", &daemon.passthrough.close_to_open},
+          {"wait_for_users", &daemon.waits_for_users},
+          {"root_squash", &daemon.squash_root},
+          {"no_idmap", &settings.no_idmap},
+          {"no_trash", &settings.no_trash},
+          {"metrics_tls", &daemon.metrics.tls}};
+}
+
+struct TextOption {
+  std::string* value;
+  std::string_view wanted = {};  // if it must not be empty
 };
-const Setting kSettings[] = {
-    {"remount", [](MountSettings& s, const std::string&) { s.remount = true; }},
-    {"nonempty", [](MountSettings& s, const std::string&) { s.nonempty = true; }},
-    {"allow_other", [](MountSettings& s, const std::string&) { s.allow_others = true; }},
-    {"allow_root", [](MountSettings& s, const std::string&) { s.only_owner = true; }},
-    {"kernel_writeback", [](MountSettings& s, const std::string&) { s.kernel_writeback = true; }},
-    {"kernel_tls", [](MountSettings& s, const std::string&) { s.kernel_tls = true; }},
-    {"close_to_open", [](MountSettings& s, const std::string&) { s.close_to_open = true; }},
-    {"wait_for_users", [](MountSettings& s, const std::string&) { s.waits_for_users = true; }},
-    {"root_squash", [](MountSettings& s, const std::string&) { s.squash_root = true; }},
-    {"no_idmap", [](MountSettings& s, const std::string&) { s.idmap = false; }},
-    {"no_trash", [](MountSettings& s, const std::string&) { s.keep_removed = false; }},
-    {"names", [](MountSettings& s, const std::string& value) { s.names = value; }},
-    {"page_cache", [](MountSettings& s, const std::string& value) { s.page_cache = value; }},
-    {"uring", [](MountSettings& s, const std::string& value) { s.uring = value; }},
-    {"recovery", [](MountSettings& s, const std::string& value) { s.recovery = value; }},
-    {"fsname", [](MountSettings& s, const std::string& value) { s.shown_source = value; }},
-    {"cluster", [](MountSettings& s, const std::string& value) { s.cluster = value; }},
-    {"failover", [](MountSettings& s, const std::string& value) { s.failover = value; }},
-    {"failover_after", [](MountSettings& s, const std::string& value) { s.failover_after = value; }},
-    {"metrics", [](MountSettings& s, const std::string& value) { s.metrics.address = value; }},
-    {"metrics_tls", [](MountSettings& s, const std::string&) { s.metrics.tls = true; }},
-    {"metrics_certificate",
-     [](MountSettings& s, const std::string& value) { s.metrics.certificate = value; }},
-    {"metrics_key", [](MountSettings& s, const std::string& value) { s.metrics.key = value; }},
-    {"metrics_token_file", [](MountSettings& s, const std::string& value) { s.metrics.token_file = value; }},
-    {"cache", [](MountSettings& s, const std::string& value) { s.cache = value; }},
-    {"dirty", [](MountSettings& s, const std::string& value) { s.dirty = value; }},
-    {"reactors", [](MountSettings& s, const std::string& value) { s.reactors = value; }},
-    {"cpus", [](MountSettings& s, const std::string& value) { s.cpus = unquoted(value); }},
-    {"numa_nodes", [](MountSettings& s, const std::string& value) { s.numa_nodes = unquoted(value); }},
-    {"transport", [](MountSettings& s, const std::string& value) { s.transport["transport"] = value; }},
-    {"rdma_provider",
-     [](MountSettings& s, const std::string& value) { s.transport["rdma-provider"] = value; }},
-    {"rdma_encryption",
-     [](MountSettings& s, const std::string& value) { s.transport["rdma-encryption"] = value; }},
-    {"cache_dir", [](MountSettings& s, const std::string& value) { s.cache_directory = value; }},
-    {"cache_size", [](MountSettings& s, const std::string& value) { s.cache_size = value; }},
-    {"passthrough_dir", [](MountSettings& s, const std::string& value) { s.passthrough_directory = value; }},
-    {"passthrough_size", [](MountSettings& s, const std::string& value) { s.passthrough_size = value; }},
-    {"log_file", [](MountSettings& s, const std::string& value) { s.log_file = value; }},
-    {"otlp_endpoint", [](MountSettings& s, const std::string& value) { s.otlp_endpoint = value; }},
-    {"trace_sample", [](MountSettings& s, const std::string& value) { s.trace_sample = value; }},
-    {"attribute_cache", [](MountSettings& s, const std::string& value) { s.attribute_seconds = value; }},
-    {"attr_timeout", [](MountSettings& s, const std::string& value) { s.attribute_seconds = value; }},
-    {"entry_timeout", [](MountSettings& s, const std::string& value) { s.attribute_seconds = value; }},
-};
+std::map<std::string_view, TextOption> texts_of(MountSettings& settings) {
+  MountDaemonOptions& daemon = settings.daemon;
+  return {
+      {"names", {&settings.names}},
+      {"page_cache", {&settings.page_cache, "readers, mappings or all"}},
+      {"uring", {&settings.uring}},
+      {"recovery", {&settings.recovery}},
+      {"fsname", {&daemon.mount.source}},
+      {"cluster", {&daemon.cluster_file}},
+      {"failover", {&daemon.failover_file, "the other site's cluster file, as failover=FILE"}},
+      {"failover_after", {&settings.failover_after}},
+      {"metrics", {&daemon.metrics.address}},
+      {"metrics_certificate", {&daemon.metrics.certificate}},
+      {"metrics_key", {&daemon.metrics.key}},
+      {"metrics_token_file", {&daemon.metrics.token_file}},
+      {"cache", {&settings.cache}},
+      {"dirty", {&settings.dirty}},
+      {"reactors", {&settings.reactors, "a number"}},
+      {"cpus", {&daemon.network.pinning.cpus, "a list, as cpus=0-3,8"}},
+      {"numa_nodes", {&daemon.network.pinning.numa_nodes, "a list, as numa-nodes=0-1"}},
+      {"transport", {&daemon.network.transport["transport"]}},
+      {"rdma_provider", {&daemon.network.transport["rdma-provider"]}},
+      {"rdma_encryption", {&daemon.network.transport["rdma-encryption"]}},
+      {"cache_dir", {&daemon.disk_cache.path}},
+      {"cache_size", {&settings.cache_size}},
+      {"passthrough_dir", {&daemon.passthrough.directory, "a directory, as passthrough-dir=/nvme/claudefs"}},
+      {"passthrough_size", {&settings.passthrough_size}},
+      {"log_file", {&daemon.log_file}},
+      {"otlp_endpoint", {&daemon.tracing.endpoint}},
+      {"trace_sample", {&settings.trace_sample}},
+      {"attribute_cache", {&settings.attribute_seconds}},
+      {"attr_timeout", {&settings.attribute_seconds}},
+      {"entry_timeout", {&settings.attribute_seconds}}};
+}
 
 bool is_for_others(std::string_view name) {
   return name.starts_with("x-") || name.starts_with("X-") ||
@@ -146,14 +142,14 @@ bool is_for_security(std::string_view name) {
          name == "seclabel";
 }
 
-Result<void> set_read_size(MountSettings& settings, const std::string& value) {
+Result<void> set_read_size(access::fuse::MountOptions& mount, const std::string& value) {
   unsigned bytes = 0;
   const char* const end = value.data() + value.size();
   const auto [at, error] = std::from_chars(value.data(), end, bytes);
   if (error != std::errc() || at != end || (bytes != 0 && bytes < 4096))
     return fail(Errc::invalid_argument,
                 fmt::format("-o max_read={}: give a number of bytes from 4096, or 0 for the usual", value));
-  if (bytes != 0) settings.read_bytes_max = std::min(settings.read_bytes_max, bytes);
+  if (bytes != 0) mount.read_bytes_max = std::min(mount.read_bytes_max, bytes);
   return {};
 }
 
@@ -178,11 +174,12 @@ Result<void> apply_mount_option(MountSettings& settings, const std::string& text
   const std::size_t equals = text.find('=');
   std::string name = text.substr(0, equals);
   const std::string value = equals == std::string::npos ? "" : text.substr(equals + 1);
-  if (access::fuse::apply_mount_flag(name, settings.flags)) return {};
-  if (name == "max_read") return set_read_size(settings, value);
+  access::fuse::MountOptions& mount = settings.daemon.mount;
+  if (access::fuse::apply_mount_flag(name, mount.flags)) return {};
+  if (name == "max_read") return set_read_size(mount, value);
   if (is_for_security(name)) {
     if (std::error_code error; std::filesystem::exists("/sys/fs/selinux/enforce", error))
-      settings.security += (settings.security.empty() ? "" : ",") + text;
+      mount.security += (mount.security.empty() ? "" : ",") + text;
     return {};
   }
   if (is_for_others(name)) return {};
@@ -191,25 +188,26 @@ Result<void> apply_mount_option(MountSettings& settings, const std::string& text
       equals != std::string::npos)
     return fail(Errc::invalid_argument,
                 fmt::format("-o {}: this option takes no value; omit it to turn it off", text));
-  for (const Setting& setting : kSettings)
-    if (setting.name == name) {
-      setting.apply(settings, value);
-      return {};
-    }
-  for (const Warning& warning : kSurprising)
-    if (warning.name == name) {
-      settings.warnings.push_back(fmt::format("-o {} changes nothing: {}", name, warning.why));
-      return {};
-    }
-  return fail(Errc::invalid_argument,
-              fmt::format("-o {}: unknown; known are those of mount(8), nonempty, root_squash, no_trash, "
-                          "close-to-open, kernel-tls, wait-for-users, passthrough-dir=, passthrough-size=, "
-                          "no_idmap, kernel_writeback, uring=, cluster=, metrics=, cache=, dirty=, "
-                          "transport=, rdma-provider=, rdma-encryption=, names=, recovery=, max_read=, "
-                          "page_cache=, attribute-cache=, attr_timeout=, entry_timeout=, "
-                          "reactors=, cpus=, numa-nodes=, "
-                          "cache-dir=, cache-size=, log-file=, failover=, failover-after=",
-                          text));
+  const auto switches = switches_of(settings);
+  if (switches.contains(name)) {
+    *switches.at(name) = true;
+    return {};
+  }
+  const auto texts = texts_of(settings);
+  if (texts.contains(name)) {
+    const auto [place, wanted] = texts.at(name);
+    if (!value.empty()) *place = name == "cpus" || name == "numa_nodes" ? unquoted(value) : value;
+    if (!value.empty() || wanted.empty()) return {};
+    return fail(Errc::invalid_argument, fmt::format("-o {}: give {}", text, wanted));
+  }
+  if (kSurprising.contains(name)) {
+    settings.warnings.push_back(fmt::format("-o {} changes nothing: {}", name, kSurprising.at(name)));
+    return {};
+  }
+  return fail(
+      Errc::invalid_argument,
+      fmt::format("-o {}: unknown; known are those of mount(8), {}, max_read=, {}=", text,
+                  fmt::join(std::views::keys(switches), ", "), fmt::join(std::views::keys(texts), "=, ")));
 }
 
 }  // namespace claudefs::app

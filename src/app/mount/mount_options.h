@@ -5,41 +5,18 @@
 #include <string_view>
 #include <vector>
 
-#include "app/process/metrics_page.h"
-#include "app/process/transport.h"
-#include "base/result.h"
+#include "app/mount/mount_daemon.h"
 
 namespace claudefs::app {
 
+// An option that has a flag of `claudefs mount` sets the same field as that flag.
 struct MountSettings {
-  unsigned long flags = 0;  // of mount(2)
-  bool remount = false;
-  bool nonempty = false;
-  bool only_owner = false;    // allow_root: only the user who mounts, and root, have access
-  bool allow_others = false;  // the user asked for it by name
-  bool kernel_writeback = false;
-  bool kernel_tls = false;
-  bool close_to_open = false;
-  bool waits_for_users = false;
-  bool idmap = true;
-  bool squash_root = false;
-  bool keep_removed = true;  // in the trash
-  unsigned read_bytes_max = 1u << 20;
-  std::string shown_source;  // fsname=
-  std::string security;      // for the kernel's security module
-  // Same as the flags of `claudefs mount` with these names; empty: not given.
-  MetricsOptions metrics;
-  std::string cluster, cache, dirty, cache_directory, cache_size, log_file, otlp_endpoint, trace_sample;
-  std::optional<std::string> reactors, cpus, numa_nodes;
-  TransportFlags transport;
-  std::string attribute_seconds;
-  std::optional<std::string> passthrough_directory, passthrough_size;
-  std::optional<std::string> failover, failover_after;
-  std::optional<std::string> page_cache;
-  std::string names;     // names=
-  std::string uring;     // uring=
-  std::string recovery;  // recovery=
-
+  MountDaemonOptions daemon;  // gets what needs no parsing
+  bool remount = false, no_idmap = false, no_trash = false;
+  bool only_owner = false;  // allow_root: only the user who mounts, and root, have access
+  // Empty: not given.
+  std::string cache, dirty, cache_size, passthrough_size, failover_after, reactors, trace_sample;
+  std::string attribute_seconds, page_cache, names, uring, recovery;
   std::vector<std::string> warnings;  // about options that have no effect here, if that may surprise
 };
 

@@ -36,19 +36,21 @@ std::optional<MountPageCache> page_cache_status(const Mount& mount) {
 void collect_page_cache(const Mount& mount, admin::MetricSet& set) {
   const std::optional<meta::PageCachePolicy> used = page_cache_in_use(mount);
   if (!used) return;
-  set.add(admin::MetricKind::gauge, "claudefs_mount_page_cache",
-          "The page-cache policy in use: 0 readers, 1 mappings, 2 all.", std::to_underlying(*used));
-  set.add(admin::MetricKind::gauge, "claudefs_fuse_maps_direct_descriptors",
-          "1 if the kernel can map descriptors that use direct I/O; if not, the mount has page-cache=all.",
-          mount.session->stats().maps_direct_descriptors ? 1 : 0);
+  set.gauge("claudefs_mount_page_cache", "The page-cache policy in use: 0 readers, 1 mappings, 2 all.",
+            std::to_underlying(*used));
+  set.gauge("claudefs_fuse_maps_direct_descriptors",
+            "1 if the kernel can map descriptors that use direct I/O; if not, the mount has page-cache=all.",
+            mount.session->stats().maps_direct_descriptors);
 }
 
-bool log_page_cache_fallback(const Mount& mount) {
-  const std::optional<MountPageCache> status = page_cache_status(mount);
-  if (!status || status->used == status->wanted) return false;
-  log::info("mount", "the mount has page-cache=all",
-            {log::kv("instead_of", status->wanted), log::kv("why", kPageCacheFallback)});
-  return true;
+// The volume's policy may ask for more later, so this keeps looking.
+runtime::Task<void> report_page_cache_fallback(const Mount& mount) {
+  while (!mount.session->stats().maps_direct_descriptors) {
+    if (const auto status = page_cache_status(mount); status && status->used != status->wanted)
+      co_return log::info("mount", "the mount has page-cache=all",
+                          {log::kv("instead_of", status->wanted), log::kv("why", kPageCacheFallback)});
+    co_await mount.reactor.env().executor().sleep(std::chrono::seconds(1));
+  }
 }
 
 }  // namespace claudefs::app

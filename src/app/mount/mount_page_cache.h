@@ -12,6 +12,6 @@ access::fuse::PageCache wanted_page_cache(const Mount& mount);
 // These say nothing until the kernel has told what it can do.
 std::optional<MountPageCache> page_cache_status(const Mount& mount);
 void collect_page_cache(const Mount& mount, admin::MetricSet& set);
-bool log_page_cache_fallback(const Mount& mount);  // returns false if there is none
+runtime::Task<void> report_page_cache_fallback(const Mount& mount);
 
 }  // namespace claudefs::app

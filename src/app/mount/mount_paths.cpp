@@ -1,5 +1,8 @@
 #include "app/mount/mount_paths.h"
 
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <array>
@@ -37,6 +40,12 @@ bool leads_into(const std::string& mount_point, const std::string& path) {
   if (path.empty()) return false;
   const std::filesystem::path top = resolve_links(mount_point, {});
   return resolve_links(path, top) == top;
+}
+
+bool lies_on(int descriptor, const std::string& device) {
+  struct statx file{};
+  return ::statx(descriptor, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &file) == 0 &&
+         fmt::format("{}:{}", file.stx_dev_major, file.stx_dev_minor) == device;
 }
 
 }  // namespace claudefs::app

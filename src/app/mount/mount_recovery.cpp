@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <csignal>
@@ -25,14 +26,16 @@ constexpr runtime::Duration kFirstIsolation = 100ms;
 
 std::shared_ptr<MountRecovery> MountRecovery::create(bool recovers) {
   auto out = std::make_shared<MountRecovery>();
-  Result<MountMemory> memory = MountMemory::create(recovers);
-  out->why_off_ = !recovers ? "the mount has the option recovery=off" : memory ? "" : memory.error().text;
+  Result<MountMemory> memory = MountMemory::create(true);  // an upgrade needs the records too
   if (!memory) {
-    log::warn("mount", "the mount will not survive the death of its process",
-              {log::kv("why", memory.error().text)});
+    out->why_off_ = memory.error().text;
+    if (recovers)
+      log::warn("mount", "the mount will not survive the death of its process",
+                {log::kv("why", out->why_off_)});
     memory = MountMemory::create(false);
   }
   if (memory) out->memory_ = *memory;
+  out->life().ends_with_server = !recovers || !out->memory_.has_records();
   return out;
 }
 
@@ -105,13 +108,13 @@ Result<void> MountRecovery::start_supervisor() {
 void MountRecovery::guard(HeldDescriptors held, const std::string& mount_point) {
   held_ = held;
   held_[kHeldMemory] = memory_.descriptor();
-  held_[kHeldDevice] = memory_.has_records() ? ::dup(held[kHeldDevice]) : -1;
+  held_[kHeldDevice] = ::dup(held[kHeldDevice]);
   mount_point_ = mount_point;
   const Result<void> started = start_supervisor();
   life().enter(MountPhase::serving);
   note_faults_in(&life().fault);
   if (!started) why_off_ = started.error().text;
-  if (started && (held[kHeldAbortFile] >= 0 || memory_.has_records())) return;
+  if (started && (held[kHeldAbortFile] >= 0 || !life().ends_with_server)) return;
   log::warn("mount",
             "there is no supervisor: if this process dies, programs may hang until root runs `claudefs "
             "umount --force`",
@@ -125,11 +128,19 @@ int MountRecovery::open_upgrades() {
   return pid > 0 ? held_[kHeldUpgradesOut] : -1;
 }
 
-void MountRecovery::leave_to(int connection, pid_t next) {
+bool MountRecovery::can_start_again() const {
+  HeldDescriptors only;
+  only[kHeldProgram] = held_[kHeldProgram];
+  const Result<pid_t> pid = launch(only, {"claudefs", "--version"}, launch_environment(mount_point_));
+  int status = 0;
+  return pid && TEMP_FAILURE_RETRY(::waitpid(*pid, &status, 0)) == *pid && status == 0;
+}
+
+void MountRecovery::leave_to(int connection, pid_t next, bool may_return) {
   records(0)->freeze();
   life().enter(MountPhase::upgrading);
   life().server = next;
-  supervisor_->leave_to(connection);
+  supervisor_->leave_to(connection, may_return);
 }
 
 // Without the abort file, the connection ends with its last descriptor.
@@ -196,7 +207,7 @@ void MountRecovery::poll(const access::fuse::SessionStats& session, bool has_fai
 }
 
 bool MountRecovery::can_oom_kill_supervisor() const {
-  if (!can_restart() || !manage::is_in_oom_group()) return false;
+  if (!supervisor_ || life().ends_with_server || !manage::is_in_oom_group()) return false;
   int adjustment = 0;
   std::ifstream(fmt::format("/proc/{}/oom_score_adj", supervisor_->pid())) >> adjustment;
   return adjustment != -1000;
@@ -206,8 +217,9 @@ MountRecovery::Status MountRecovery::status(const access::fuse::SessionStats& se
   Status out{Survival::changes, {}, life().restarts, last_signal_, last_signal_ == 0 ? 0ns : pause_};
   for (unsigned site = 0; memory_.has_records() && site < (has_failover ? MountMemory::kSites : 1); ++site)
     out.memory_bytes += records(site)->used_bytes();
-  if (!why_off_.empty())
-    out.why = why_off_, out.survives = Survival::nothing;
+  if (!why_off_.empty() || life().ends_with_server)
+    out.why = why_off_.empty() ? "the mount has the option recovery=off" : why_off_,
+    out.survives = Survival::nothing;
   else if (has_failover)
     out.why = "the mount has --failover";
   else if (session.over_uring)

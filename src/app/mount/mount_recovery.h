@@ -46,8 +46,11 @@ class MountRecovery {
   void guard(HeldDescriptors held, const std::string& mount_point);
   int open_upgrades();  // the supervisor's socket, which stays this object's; -1: there is none
   bool can_restart() const { return memory_.has_records() && supervisor_; }
-  [[noreturn]] void leave_to(int connection, pid_t next);  // the records must be committed
-  void abort_connection();                                 // a successor then only commits what is pending
+  // False if the executable does not run any more, for example without its libraries. It blocks.
+  bool can_start_again() const;
+  // The records must be committed. `may_return`: if the next process fails, this executable starts again.
+  [[noreturn]] void leave_to(int connection, pid_t next, bool may_return);
+  void abort_connection();  // a successor then only commits what is pending
 
   // Of a successor. Errors say why the mount cannot continue: connection_lost if it is unmounted.
   Result<void> check_resumable(bool has_failover);
@@ -59,9 +62,7 @@ class MountRecovery {
 
   // Call it often while `is_settled()` is false, and then once a second.
   void poll(const access::fuse::SessionStats& session, bool has_failover);
-  bool is_settled() const {
-    return life().phase == MountPhase::serving || life().phase == MountPhase::pausing;
-  }
+  bool is_settled() const { return life().is_settled(); }
   Status status(const access::fuse::SessionStats& session, bool has_failover);
   bool can_oom_kill_supervisor() const;  // together with this process; it reads a few files
 

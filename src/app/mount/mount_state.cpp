@@ -33,6 +33,26 @@ Result<net::Credentials> issue_for_page(const MountDaemonOptions& options) {
       .issue_for_hosts({address.substr(0, address.rfind(':')), host_name(), "localhost"});
 }
 
+void collect_mount(const Mount& mount, admin::MetricSet& set) {
+  collect_client(*mount.client, mount.session ? mount.session->stats() : access::fuse::SessionStats(),
+                 mount.disk_cache ? std::optional(mount.disk_cache->stats()) : std::nullopt, set);
+  mount.activity.collect(mount.options.volume, set);
+  if (mount.failover != nullptr) mount.sites->collect(mount.failover->failover_stats(), set);
+  mount.tracer.collect(set);
+  const MountRecovery::Status status = recovery_status(mount);
+  set.gauge("claudefs_mount_survival",
+            "What survives the death of the process: 0 nothing, 1 changes, 2 everything.",
+            std::to_underlying(status.survives));
+  set.counter("claudefs_mount_restarts_total",
+              "Restarts after the death of the process, since the mount or its handover.", status.restarts);
+  set.gauge("claudefs_mount_restart_pause_seconds", "Time that the last restart took.",
+            std::chrono::duration<double>(status.pause).count());
+  set.gauge("claudefs_mount_recovery_bytes", "Shared memory that holds the state for a restart.",
+            status.memory_bytes);
+  collect_page_cache(mount, set);
+  collect_transport(mount.reactor.env(), set);
+}
+
 }  // namespace
 
 client::ClusterMount::Settings settings_of(const Mount& mount) {
@@ -85,21 +105,9 @@ MountRecovery::Status recovery_status(const Mount& mount) {
 }
 
 MetricsPage::Parts metrics_parts(Mount& mount) {
-  const Mount* at = &mount;
-  const auto collect = [at](admin::MetricSet& set) {
-    std::optional<data::DiskCacheStats> disk_cache;
-    if (at->disk_cache) disk_cache = at->disk_cache->stats();
-    collect_client(*at->client, at->session ? at->session->stats() : access::fuse::SessionStats(), disk_cache,
-                   set);
-    at->activity.collect(at->options.volume, set);
-    if (at->failover != nullptr) at->sites->collect(at->failover->failover_stats(), set);
-    at->tracer.collect(set);
-    collect_recovery(recovery_status(*at), set);
-    collect_page_cache(*at, set);
-    collect_transport(at->reactor.env(), set);
-  };
   // Several mounts on one machine are normal.
-  return {mount.reactor.env(), collect, "", [at] { return issue_for_page(at->options); }, true};
+  return {mount.reactor.env(), std::bind_front(collect_mount, std::cref(mount)), "",
+          [&mount] { return issue_for_page(mount.options); }, true};
 }
 
 void save_options(Mount& mount) {
@@ -109,9 +117,12 @@ void save_options(Mount& mount) {
   // With --failover, the current client may be that of the second site.
   const bool is_at_first_site = mount.client->files().options().records == records;
   if (is_at_first_site) {
+    // A successor asks them in turn, and a machine that is off costs it a second.
+    std::vector<cluster::NodeView> nodes = mount.client->router().map().nodes;
+    std::ranges::stable_partition(nodes,
+                                  [](const auto& node) { return node.state == cluster::NodeState::up; });
     options.seeds.clear();
-    for (const cluster::NodeView& node : mount.client->router().map().nodes)
-      options.seeds.push_back(node.address);
+    for (const cluster::NodeView& node : nodes) options.seeds.push_back(node.address);
     options.birth = mount.client->rpc().birth();
   }
   if (!mount.recovery->save_options(wire::encode(options))) return;

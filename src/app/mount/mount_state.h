@@ -7,7 +7,6 @@
 #include "app/mount/mount_failover.h"
 #include "app/mount/mount_tracer.h"
 #include "app/mount/passthrough_directory.h"
-#include "app/process/metrics_page.h"
 #include "client/cluster_mount.h"
 #include "data/disk_cache.h"
 #include "manage/local/mount_socket.h"
@@ -33,7 +32,7 @@ struct Mount {
   std::optional<PassthroughDirectory> passthrough;
   std::unique_ptr<access::fuse::FuseSession> session;
   access::fuse::FailoverSession* failover = nullptr;  // `session`, with --failover
-  MetricsPage metrics;
+  MetricsPage metrics{metrics_parts(*this)};
   // The kernel's number of the file system that this process serves; empty before and after that. The kernel
   // reuses the number for the next mount as soon as this one is gone.
   std::string device;
@@ -43,21 +42,12 @@ struct Mount {
   std::unique_ptr<MountSocket> socket;
   std::unique_ptr<MountSocket> successor_socket;  // see successor_socket_name()
   std::vector<int> waiting_commands;              // its connections
-  runtime::Promised<Result<void>> started;
-  runtime::Scope background;
+  runtime::Promised<Result<void>> started{reactor.env().executor()};
+  runtime::Scope background{reactor.env().executor()};
   std::optional<runtime::Scope> activity_reports;
-  // The loop must go on until it has ended: see detach().
-  runtime::Scope unmounting;
-  runtime::Scope unmount_requests;
-
-  Mount(runtime::Reactor& r, MountDaemonOptions o)
-      : reactor(r),
-        options(std::move(o)),
-        metrics(metrics_parts(*this)),
-        started(r.env().executor()),
-        background(r.env().executor()),
-        unmounting(r.env().executor()),
-        unmount_requests(r.env().executor()) {}
+  runtime::Scope unmounting{
+      reactor.env().executor()};  // the loop must go on until it has ended: see detach()
+  runtime::Scope unmount_requests{reactor.env().executor()};
 };
 
 // Once all writes are durable or abandoned, operations of an ending mount wait only this long.

@@ -26,17 +26,6 @@ void open_successor_socket(Mount& mount) {
       });
 }
 
-runtime::Task<void> close_successor_socket(Mount& mount) {
-  co_await mount.reactor.env().offload().run([&mount] { mount.successor_socket.reset(); });
-}
-
-runtime::Task<void> report_own_restart(Mount& mount, client::ClusterMount* client, bool has_ended) {
-  const MountRecovery::Status status = recovery_status(mount);
-  return report_restart(mount.reactor.env(), client->rpc(), client->router(),
-                        {settings_of(mount).files.client_name, mount.options.volume, status.restarts,
-                         static_cast<u32>(::getpid()), static_cast<u64>(status.pause / 1ms), has_ended});
-}
-
 // Retries until the client has started, or has failed in a way that waiting cannot mend.
 runtime::Task<void> reconnect(Mount& mount, client::ClusterMount* client,
                               runtime::Promised<Result<void>>* done, std::string* last_error) {
@@ -44,10 +33,8 @@ runtime::Task<void> reconnect(Mount& mount, client::ClusterMount* client,
   for (;;) {
     Result<void> started = co_await client->start().result();
     const Errc code = started ? Errc::ok : started.error().code;
-    const bool is_refused = code == Errc::access_denied || code == Errc::wrong_version;
-    if (is_refused) mount.recovery->note_refusal();
-    if (started || (is_refused && mount.options.confirm_upgrade) || code == Errc::wrong_cluster ||
-        code == Errc::not_found || code == Errc::stale) {
+    if (code == Errc::access_denied || code == Errc::wrong_version) mount.recovery->note_refusal();
+    if (started || code == Errc::wrong_cluster || code == Errc::not_found || code == Errc::stale) {
       done->set(std::move(started));
       co_return;
     }
@@ -96,39 +83,30 @@ runtime::Task<Result<void>> connect_mounted(Mount& mount) {
   co_return outcome;
 }
 
-runtime::Task<void> recover_without_kernel(client::ClusterMount* client, runtime::Event* done) {
-  if (client->files().is_recovering()) co_await client->files().recover();
-  done->set();
-}
-
-runtime::Task<void> report_end(Mount& mount, client::ClusterMount* client, runtime::Event* done) {
-  co_await report_own_restart(mount, client, true);
-  done->set();
-}
-
 // For a mount that cannot continue. Also gives back the locks and leases of its session.
 runtime::Task<Result<void>> commit_what_is_left(Mount& mount, client::ClusterMount* client, bool is_connected,
                                                 bool has_failed) {
   runtime::Env& env = mount.reactor.env();
   if (!is_connected) co_await wait_for_cluster(mount, client);
-  runtime::Event recovered(env.executor());
-  runtime::Scope recovering(env.executor());
-  recovering.spawn(recover_without_kernel(client, &recovered));
-  while (!co_await recovered.wait_until(env.now() + kLastPatience))
+  const auto recovered = std::make_shared<runtime::Event>(env.executor());
+  runtime::Scope running(env.executor());
+  if (client->files().is_recovering())
+    running.spawn(runtime::set_after(client->files().recover(), recovered));
+  while (client->files().is_recovering() && !co_await recovered->wait_until(env.now() + kLastPatience))
     if (mount.abandoned || !mount.recovery->has_pending_changes())
       co_return fail(Errc::cancelled, "it was unmounted before the cluster answered");
   co_await sync_until_durable(env, client->files(), &mount.abandoned);
   if (has_failed && !mount.abandoned) {
-    runtime::Event reported(env.executor());
+    const auto reported = std::make_shared<runtime::Event>(env.executor());
     runtime::Scope reporting(env.executor());
-    reporting.spawn(report_end(mount, client, &reported));
-    (void)co_await reported.wait_until(env.now() + 3s);
+    reporting.spawn(runtime::set_after(report_own_restart(mount, client, true), reported));
+    (void)co_await reported->wait_until(env.now() + 3s);
   }
   co_return co_await client->stop().result();
 }
 
 runtime::Task<Result<void>> end_after_crash(Mount& mount, bool is_connected, bool has_failed) {
-  co_await close_socket(mount);  // the next mount may get this number
+  co_await close_socket(mount, mount.socket);  // the next mount may get this number
   mount.recovery->abort_connection();
   if (mount.fuse >= 0) ::close(std::exchange(mount.fuse, -1));
   mount.device.clear();
@@ -184,19 +162,21 @@ runtime::Task<Result<bool>> succeed_dead_process(Mount& mount, Result<void> resu
     log::error("mount", "some writes could not be written back",
                {log::kv("error", serves.error().to_string())});
   mount.recovery->abort_connection();
-  co_await close_socket(mount);
-  co_await close_successor_socket(mount);
+  co_await close_socket(mount, mount.socket);
+  co_await close_socket(mount, mount.successor_socket);
   co_return serves;
 }
 
 runtime::Task<void> release_waiting_commands(Mount& mount) {
-  co_await close_successor_socket(mount);
+  co_await close_socket(mount, mount.successor_socket);
   for (const int connection : std::exchange(mount.waiting_commands, {})) ::close(connection);
 }
 
-runtime::Task<void> report_when_served(Mount& mount) {
-  while (recovery_status(mount).pause == 0ns) co_await mount.reactor.env().executor().sleep(100ms);
-  co_await report_own_restart(mount, mount.client.get(), false);
+runtime::Task<void> report_own_restart(Mount& mount, client::ClusterMount* client, bool has_ended) {
+  const MountRecovery::Status status = recovery_status(mount);
+  return report_restart(mount.reactor.env(), client->rpc(), client->router(),
+                        {settings_of(mount).files.client_name, mount.options.volume, status.restarts,
+                         static_cast<u32>(::getpid()), static_cast<u64>(status.pause / 1ms), has_ended});
 }
 
 }  // namespace claudefs::app

@@ -9,8 +9,8 @@ namespace claudefs::app {
 // and the pending changes are committed unless there is an error.
 runtime::Task<Result<bool>> succeed_dead_process(Mount& mount, Result<void> resumable);
 
-// Once the session exists: commands that have waited ask again, and the cluster hears of the restart.
+// Once the session exists: commands that have waited ask again.
 runtime::Task<void> release_waiting_commands(Mount& mount);
-runtime::Task<void> report_when_served(Mount& mount);
+runtime::Task<void> report_own_restart(Mount& mount, client::ClusterMount* client, bool has_ended);
 
 }  // namespace claudefs::app

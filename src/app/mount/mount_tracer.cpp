@@ -1,8 +1,6 @@
 #include "app/mount/mount_tracer.h"
 
-#include <fmt/format.h>
-
-#include "app/process/process.h"
+#include "app/mount/thread_states.h"
 
 namespace claudefs::app {
 namespace {
@@ -11,15 +9,9 @@ constexpr std::size_t kMaxTraceWatchers = 8;
 constexpr std::size_t kMaxSpansPerPoll = 50'000;
 constexpr runtime::Duration kWatcherExpiry = std::chrono::seconds(60);
 
-// Reads `status`, because reading `stat` blocks while the process is in an exec that waits for this mount.
 bool descends_from(u32 thread, u32 ancestor) {
-  for (int depth = 0; depth < 64 && thread > 1; ++depth) {
-    const std::string status = read_file(fmt::format("/proc/{}/status", thread)).value_or("");
-    const std::size_t field = status.find("\nPPid:");
-    if (field == status.npos) return false;
-    thread = static_cast<u32>(std::strtoul(status.c_str() + field + 6, nullptr, 10));
-    if (thread == ancestor) return true;
-  }
+  for (int depth = 0; depth < 64 && thread > 1; ++depth)
+    if ((thread = parent_of(thread)) == ancestor) return true;
   return false;
 }
 
@@ -78,10 +70,10 @@ Result<TraceAnswer> MountTracer::answer(TraceRequest request, u32 pid, u32 uid) 
 
 void MountTracer::collect(admin::MetricSet& set) const {
   if (!exporter_) return;
-  set.add(admin::MetricKind::counter, "claudefs_trace_exported_spans_total",
-          "Spans that the collector has accepted.", static_cast<double>(exporter_->exported_spans()));
-  set.add(admin::MetricKind::counter, "claudefs_trace_dropped_spans_total",
-          "Sampled spans that did not reach the collector.", static_cast<double>(exporter_->dropped_spans()));
+  set.counter("claudefs_trace_exported_spans_total", "Spans that the collector has accepted.",
+              exporter_->exported_spans());
+  set.counter("claudefs_trace_dropped_spans_total", "Sampled spans that did not reach the collector.",
+              exporter_->dropped_spans());
 }
 
 }  // namespace claudefs::app

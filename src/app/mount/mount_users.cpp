@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <charconv>
 #include <filesystem>
 #include <sstream>
 
@@ -14,7 +13,6 @@
 #include "app/mount/supervisor.h"
 #include "app/mount/thread_states.h"
 #include "app/process/process.h"
-#include "base/ids.h"
 
 namespace claudefs::app {
 namespace fs = std::filesystem;
@@ -72,17 +70,18 @@ bool serves_another(int pid, const std::string& device) {
   return false;
 }
 
+// A successor may replace the supervisor during one scan.
+bool any_process(const auto& matches) {
+  return std::ranges::any_of(all_processes(), matches) || std::ranges::any_of(all_processes(), matches);
+}
+
 }  // namespace
 
-std::vector<int> all_processes() {
+std::vector<int> numbers_in(const std::string& directory) {
   std::vector<int> out;
-  std::error_code error;
-  for (const fs::directory_entry& entry : fs::directory_iterator("/proc", error)) {
-    const std::string name = entry.path().filename().string();
-    int pid = 0;
-    const auto [end, wrong] = std::from_chars(name.data(), name.data() + name.size(), pid);
-    if (wrong == std::errc() && end == name.data() + name.size()) out.push_back(pid);
-  }
+  std::error_code gone;
+  for (fs::directory_iterator at(directory, gone), end; !gone && at != end; at.increment(gone))
+    if (const int number = std::atoi(at->path().filename().c_str())) out.push_back(number);
   return out;
 }
 
@@ -105,10 +104,7 @@ bool may_be_served(const std::string& device) {
     return std::ranges::any_of(targets(file_of(pid, "fd")), is_device) &&
            !is_ending(static_cast<u32>(pid)).value_or(true) && !serves_another(pid, device);
   };
-  // A successor may replace the supervisor during one scan.
-  for (int scan = 0; scan < 2; ++scan)
-    if (std::ranges::any_of(all_processes(), may_serve)) return true;
-  return false;
+  return any_process(may_serve);
 }
 
 std::string name_of_process(int pid) {
@@ -130,19 +126,14 @@ bool runs_mount_command(int pid) {
 }
 
 bool has_supervisor(const std::string& mount_point) {
-  const auto guards = [&](int pid) { return guarded_mount_point(pid) == mount_point; };
-  for (int scan = 0; scan < 2 && !mount_point.empty(); ++scan)
-    if (std::ranges::any_of(all_processes(), guards)) return true;
-  return false;
+  return !mount_point.empty() &&
+         any_process([&](int pid) { return guarded_mount_point(pid) == mount_point; });
 }
 
 void kill_with_supervisor(int pid) {
   ::kill(pid, SIGSTOP);  // else it would start another supervisor
-  const auto is_parent = [](int parent, int child) {
-    return read_file(file_of(child, "status")).value_or("").contains(fmt::format("\nPPid:\t{}\n", parent));
-  };
   for (const int other : all_processes())
-    if (is_supervisor(other) && (is_parent(pid, other) || is_parent(other, pid))) ::kill(other, SIGKILL);
+    if (is_supervisor(other) && (parent_of(other) == pid || parent_of(pid) == other)) ::kill(other, SIGKILL);
   ::kill(pid, SIGKILL);
 }
 

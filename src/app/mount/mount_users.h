@@ -14,7 +14,8 @@ std::vector<std::string> users_of_mount(const std::string& mount_point);
 // in the kernel does not count. `device`: as in access::fuse::Mounted, so that bind mounts count as the same.
 bool may_be_served(const std::string& device);
 
-std::vector<int> all_processes();
+std::vector<int> numbers_in(const std::string& directory);  // the entries that are processes or threads
+inline std::vector<int> all_processes() { return numbers_in("/proc"); }
 std::string name_of_process(int pid);
 bool is_supervisor(int pid);
 bool runs_mount_command(int pid);

@@ -6,8 +6,8 @@
 #include <csignal>
 
 #include "access/fuse/recovery.h"
-#include "app/mount/mount_daemon.h"
 #include "app/mount/thread_states.h"
+#include "app/mount/upgrade.h"
 #include "client/saved_session.h"
 #include "manage/core/cluster_access.h"
 #include "wire/codec.h"
@@ -81,10 +81,8 @@ void commit_as_records(const OlderHandover& from, client::RecordStore& store) {
 }
 
 bool has_died(int connection) {
-  ucred peer{};
-  socklen_t size = sizeof peer;
-  return ::getsockopt(connection, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.pid > 0 &&
-         (is_being_killed(static_cast<u32>(peer.pid)) || (::kill(peer.pid, 0) != 0 && errno == ESRCH));
+  const u32 peer = peer_of(connection);
+  return peer != 0 && (is_being_killed(peer) || (::kill(static_cast<pid_t>(peer), 0) != 0 && errno == ESRCH));
 }
 
 Result<void> say_taken(int connection, MountLife& life) {
@@ -102,13 +100,19 @@ Result<void> say_taken(int connection, MountLife& life) {
 }  // namespace
 
 Result<TakenMount> take_older_mount(int connection, const Buffer& answer, int device,
-                                    const std::string& number) {
+                                    const std::string& number, const OptionsFromSaved& options_from) {
   TRY_ASSIGN(OlderHandover from, wire::decode<OlderHandover>(answer));
   TRY_ASSIGN(const cluster::ClusterSpec spec, manage::load_cluster_file(from.options.cluster_file));
   from.options.saved_spec = cluster::format_spec(spec);
   from.options.number = number;
   if (from.options.metrics.address.empty()) from.options.metrics.address = "off";
+  std::set<ShardId> shards;  // without an answer from these, a successor serves no request
+  for (const client::SavedOpenFile& file : from.files)
+    if (!client::is_in_snapshot(file.inode)) shards.insert(file.inode.shard());
+  TRY_ASSIGN(const MountDaemonOptions options, options_from(wire::encode(from.options)));
+  TRY(try_cluster(options, from.session.id, std::move(shards)));
   TRY_ASSIGN(MountMemory memory, MountMemory::create(true));
+  memory.life().ends_with_server = !from.options.recovers;
   commit_as_records(from, *memory.records(0));
   return TakenMount{HeldDescriptors::of_mount(device, memory.descriptor(), number),
                     std::bind_front(say_taken, connection)};

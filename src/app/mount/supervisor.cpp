@@ -1,6 +1,5 @@
 #include "app/mount/supervisor.h"
 
-#include <fcntl.h>
 #include <poll.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
@@ -9,12 +8,13 @@
 #include <unistd.h>
 
 #include <csignal>
-#include <filesystem>
 #include <fstream>
 #include <set>
-#include <sstream>
 
+#include "app/mount/mount_users.h"
+#include "app/mount/thread_states.h"
 #include "app/mount/upgrade.h"
+#include "app/process/process.h"
 #include "runtime/thread_signals.h"
 
 namespace claudefs::app {
@@ -25,34 +25,15 @@ using namespace std::chrono_literals;
 // Before each attempt, while successors end before they have counted themselves.
 constexpr std::array kLaunchPauses{0s, 0s, 0s, 0s, 0s, 0s, 0s, 1s, 1s, 2s, 4s};
 constexpr u32 kAttemptsToCommit = 3;  // after the mount has ended
-constexpr auto kThreadsEndWithin = 10s;
+constexpr double kThreadsEndSeconds = 10;
 constexpr int kLaunchAgainMilliseconds = 200;
-
-// A thread of a killed process may be within a read of /dev/fuse. One that sleeps in its exit, or on a lock
-// of the kernel, touches neither requests nor records any more.
-bool may_still_act(const std::filesystem::path& thread) {
-  constexpr unsigned long kExiting = 0x4, kSignaled = 0x400;  // PF_EXITING and PF_SIGNALED
-  std::string line;
-  std::getline(std::ifstream(thread / "stat"), line);
-  std::istringstream fields(line.substr(std::min(line.rfind(')') + 1, line.size())));
-  char state = 'X';
-  long skipped = 0;
-  unsigned long flags = 0;
-  fields >> state >> skipped >> skipped >> skipped >> skipped >> skipped >> flags;
-  return state == 'R' || (state == 'S' && (flags & (kExiting | kSignaled)) == 0);
-}
 
 // Its exit may wait for the answer to a request, so this cannot wait for that.
 void wait_for_threads(pid_t process) {
-  const auto deadline = std::chrono::steady_clock::now() + kThreadsEndWithin;
-  while (std::chrono::steady_clock::now() < deadline) {
-    std::error_code gone;
-    std::filesystem::directory_iterator thread(fmt::format("/proc/{}/task", process), gone);
-    while (!gone && thread != std::filesystem::directory_iterator() && !may_still_act(*thread))
-      thread.increment(gone);
-    if (gone || thread == std::filesystem::directory_iterator()) return;
+  const double deadline = monotonic_seconds() + kThreadsEndSeconds;
+  while (std::ranges::any_of(numbers_in(fmt::format("/proc/{}/task", process)), may_still_act) &&
+         monotonic_seconds() < deadline)
     std::this_thread::sleep_for(500us);
-  }
 }
 
 // Starts a process with one end of a new link, and puts the other end into `held`.
@@ -77,8 +58,7 @@ void take_signal(int signals, MountLife& life) {
   }
 }
 
-void supervise(HeldDescriptors held, const MountMemory& memory, u32 number, const std::string& mount_point) {
-  MountLife& life = memory.life();
+void supervise(HeldDescriptors held, MountLife& life, u32 number, const std::string& mount_point) {
   sigset_t taken = launch_signals();
   sigaddset(&taken, SIGCHLD);
   ::sigprocmask(SIG_BLOCK, &taken, nullptr);
@@ -97,10 +77,10 @@ void supervise(HeldDescriptors held, const MountMemory& memory, u32 number, cons
     if (events[0].revents == 0 && held[kHeldLink] >= 0) continue;
     ::close(std::exchange(held[kHeldLink], -1));
     if (life.supervisor != number || life.phase == MountPhase::starting) return;
-    if (life.phase == MountPhase::upgrading) life.has_upgrade_failed = true;
+    if (life.ends_with_server && life.is_settled()) break;
     life.enter(MountPhase::restarting);
     attempts = std::exchange(restarts, life.restarts.load()) == life.restarts.load() ? attempts + 1 : 0;
-    if (!memory.has_records() || attempts == kLaunchPauses.size() ||
+    if (attempts == kLaunchPauses.size() ||
         life.failed_restarts >= MountLife::kMaxFailedRestarts + kAttemptsToCommit)
       break;
     wait_for_threads(life.server.exchange(0));
@@ -142,7 +122,7 @@ int run_supervisor(u32 number) {
   const Result<MountMemory> memory = MountMemory::open(held[kHeldMemory]);
   const char* const mount_point = std::getenv("MOUNT_POINT");
   if (!memory || mount_point == nullptr) return 2;
-  supervise(held, *memory, number, mount_point);
+  supervise(held, memory->life(), number, mount_point);
   return 0;
 }
 
@@ -187,16 +167,22 @@ void SupervisorLink::watch(HeldDescriptors held, int orders, u32 number,
     ::close(std::exchange(held[kHeldLink], -1));
     if (reap_supervisor(pid_.exchange(0)) && launch_supervisor()) ++deaths_;
   }
-  if (int next = -1; manage::receive_message(orders, &next)) {
+  int next = -1;
+  (void)manage::receive_message(orders, &next);
+  if (next < 0 || !leaves_supervisor_) {
+    if (pid_ > 0) ::kill(pid_, SIGKILL);  // somebody may have stopped it
+    reap_supervisor(pid_);
+    held[kHeldLink] = -1;
+  }
+  if (next >= 0) {
     for (const int descriptor : held) (void)manage::send_message(next, {}, descriptor);
     ::_exit(0);
   }
-  if (pid_ > 0) ::kill(pid_, SIGKILL);  // somebody may have stopped it
-  reap_supervisor(pid_);
   (void)::close_range(0, ~0U, 0);  // before the join, since the connection may end with these
 }
 
-void SupervisorLink::leave_to(int connection) {
+void SupervisorLink::leave_to(int connection, bool leaves_supervisor) {
+  leaves_supervisor_ = leaves_supervisor;
   if (manage::send_message(orders_, {}, connection)) thread_.join();
   ::_exit(0);
 }

@@ -31,8 +31,8 @@ class SupervisorLink {
 
   pid_t pid() const { return pid_; }
   u64 take_deaths() { return deaths_.exchange(0); }  // of supervisors, since the last call
-  // Sends the descriptors and the link to the next serving process, and exits.
-  [[noreturn]] void leave_to(int connection);
+  // Sends the descriptors to the next serving process, and exits. Without a link, that starts a supervisor.
+  [[noreturn]] void leave_to(int connection, bool leaves_supervisor);
 
  private:
   void watch(HeldDescriptors held, int orders, u32 number, const std::vector<std::string>& environment,
@@ -40,6 +40,7 @@ class SupervisorLink {
 
   std::atomic<pid_t> pid_ = 0;
   std::atomic<u64> deaths_ = 0;
+  std::atomic<bool> leaves_supervisor_ = false;
   int orders_ = -1;  // a socket to the thread
   std::thread thread_;
 };

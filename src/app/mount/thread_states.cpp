@@ -1,5 +1,7 @@
 #include "app/mount/thread_states.h"
 
+#include <sys/socket.h>
+
 #include <signal.h>
 
 #include <algorithm>
@@ -13,7 +15,6 @@
 #include <fmt/format.h>
 
 #include "app/process/process.h"
-#include "base/log.h"
 
 namespace claudefs::app {
 namespace {
@@ -37,16 +38,13 @@ std::vector<u32> status_numbers(const std::string& status, const std::string& ke
   return {std::istream_iterator<u32>(numbers), {}};
 }
 
-// Only for a thread that exits.
-bool exits_by_signal(u32 thread) {
-  constexpr int kFirstAfterName = 3, kExitCode = 52;  // fields as proc_pid_stat(5) numbers them
+// Only for a thread that exits. `number`: as in proc_pid_stat(5), from 3. Empty if it is gone.
+std::string stat_field(u32 thread, int number) {
   const std::string stat = text_of(fmt::format("/proc/{}/stat", thread));
   std::istringstream fields(stat.substr(stat.rfind(')') + 1));  // a name may contain any character
   std::string field;
-  for (int number = kFirstAfterName; number < kExitCode; ++number) fields >> field;
-  int exit_code = 0;
-  fields >> exit_code;
-  return (exit_code & 0x7f) != 0;
+  for (int at = 3; at <= number; ++at) fields >> field;
+  return field;
 }
 
 std::string_view leading(std::string_view text, std::string_view allowed) {
@@ -113,7 +111,33 @@ std::optional<bool> is_ending(u32 thread) {
   const u64 pending = std::strtoull(value_of(status, "SigPnd").c_str(), nullptr, 16);
   const bool has_kill = (pending >> (SIGKILL - 1) & 1) != 0;
   const bool exits = value_of(status, "VmSize").empty();  // it gives up its memory before it closes its files
-  return has_ended || has_kill || (exits && exits_by_signal(thread));
+  constexpr int kExitCode = 52;
+  return has_ended || has_kill || (exits && (std::atoi(stat_field(thread, kExitCode).c_str()) & 0x7f) != 0);
+}
+
+bool may_still_act(u32 thread) {
+  constexpr int kState = 3, kFlags = 9;
+  constexpr u64 kExiting = 0x4, kSignaled = 0x400;  // PF_EXITING and PF_SIGNALED
+  const u64 flags = std::strtoull(stat_field(thread, kFlags).c_str(), nullptr, 10);
+  const std::string state = stat_field(thread, kState);
+  return state == "R" || (state == "S" && (flags & (kExiting | kSignaled)) == 0);
+}
+
+int parent_of(u32 thread) { return std::atoi(value_of(status_of(thread), "PPid").c_str()); }
+
+u32 peer_of(int connection) {
+  ucred peer{};
+  socklen_t size = sizeof peer;
+  return ::getsockopt(connection, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 ? static_cast<u32>(peer.pid)
+                                                                              : 0;
+}
+
+bool has_own_capabilities(u32 pid) {
+  const auto capabilities = [](const std::string& status) {
+    return std::strtoull(value_of(status, "CapEff").c_str(), nullptr, 16);
+  };
+  return (capabilities(text_of("/proc/self/status")) & ~capabilities(status_of(pid))) == 0 && pid != 0 &&
+         text_of("/proc/self/uid_map") == text_of(fmt::format("/proc/{}/uid_map", pid));
 }
 
 std::vector<u32> groups_of_thread(u32 thread) { return status_numbers(status_of(thread), "Groups"); }

@@ -13,6 +13,13 @@ namespace claudefs::app {
 // in the kernel, and when the thread has ended. Returns nothing if /proc does not show the thread.
 std::optional<bool> is_ending(u32 thread);
 inline bool is_being_killed(u32 thread) { return is_ending(thread).value_or(false); }
+// A thread of a killed process may be within a read of /dev/fuse. One that sleeps in its exit, or on a lock
+// of the kernel, touches neither requests nor records any more.
+bool may_still_act(u32 thread);
+int parent_of(u32 thread);    // 0: unknown
+u32 peer_of(int connection);  // the process at the other end of a local socket; 0: unknown
+// Whether that process has all of this one's, in the same user namespace. No other may give it code to run.
+bool has_own_capabilities(u32 pid);
 // Returns the supplementary groups, or none if /proc does not show the thread.
 std::vector<u32> groups_of_thread(u32 thread);
 std::optional<access::fuse::ThreadIdentity> identity_of_thread(u32 thread);

@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cmath>
 #include <cstring>
 #include <limits>
 #include <utility>
@@ -19,7 +20,6 @@
 #include "app/mount/thread_states.h"
 #include "app/process/process.h"
 #include "base/crc32c.h"
-#include "base/log.h"
 #include "wire/codec.h"
 
 namespace claudefs::app {
@@ -27,29 +27,8 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr double kMountProbeSeconds = 2;  // for a mount process that is probably dead or hung
+constexpr double kExitSeconds = 3;
 constexpr double kSuccessorSeconds = 10;  // for a successor to start, or to end
-
-bool has_socket_input(int connection, int timeout_ms) {
-  pollfd watched{.fd = connection, .events = POLLIN, .revents = 0};
-  return ::poll(&watched, 1, timeout_ms) > 0;
-}
-
-bool is_peer_ending(int connection) {
-  ucred peer{};
-  socklen_t size = sizeof peer;
-  return ::getsockopt(connection, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
-         is_ending(static_cast<u32>(peer.pid)).value_or(false);
-}
-
-// The replies are far smaller than the socket's buffer, so this does not block.
-Result<void> send_unmount_reply(int connection, const Result<void>& result) {
-  MountAnswer reply{.unmount_accepted = true};
-  if (!result) {
-    reply.code = result.error().code;
-    reply.error = result.error().text;
-  }
-  return send_message(connection, wire::encode(reply));
-}
 
 bool may_sync_later(const client::FileSystem& files, Errc code) {
   const client::ChangeCounts changes = files.changes();
@@ -80,6 +59,12 @@ int fsync_with_timeout(const std::string& path, double seconds) {
 
 }  // namespace
 
+bool has_input_within(int connection, double seconds) {
+  pollfd watched{.fd = connection, .events = POLLIN, .revents = 0};
+  const int milliseconds = seconds > 1e6 ? -1 : static_cast<int>(std::ceil(std::max(seconds, 0.0) * 1000));
+  return TEMP_FAILURE_RETRY(::poll(&watched, 1, milliseconds)) > 0;
+}
+
 runtime::Task<Result<void>> sync_until_durable(runtime::Env& env, client::FileSystem& files,
                                                const bool* abandoned) {
   for (;;) {
@@ -87,26 +72,6 @@ runtime::Task<Result<void>> sync_until_durable(runtime::Env& env, client::FileSy
     if (synced || *abandoned || !may_sync_later(files, synced.error().code)) co_return synced;
     co_await env.executor().sleep(1s);
   }
-}
-
-runtime::Task<void> serve_unmount(runtime::Env& env, std::function<runtime::Task<Result<void>>()> sync,
-                                  const bool* abandoned, int connection,
-                                  std::function<void(const Result<void>&)> undelivered) {
-  const auto report = [&](const Result<void>& synced) {
-    if (!synced)
-      log::error("mount", "some writes could not be written back",
-                 {log::kv("error", synced.error().to_string())});
-    // The command may have timed out, and its next run must fail.
-    const bool sent = send_unmount_reply(connection, synced).has_value();
-    if (!sent) undelivered(synced);
-    return sent;
-  };
-  (void)send_unmount_reply(connection, {});
-  if (report(co_await sync())) {
-    while (!*abandoned && !has_socket_input(connection, 0)) co_await env.executor().sleep(5ms);
-    if (!*abandoned) report(co_await sync());
-  }
-  ::close(connection);
 }
 
 std::string successor_socket_name(const std::string& device, const std::string& mount_point) {
@@ -154,8 +119,7 @@ Result<int> UnmountSync::ask_successor(UnmountRequest kind) const {
 Result<void> UnmountSync::wait_for_successor() const {
   const double deadline = monotonic_seconds() + timeout_;
   while (const Result<int> connection = ask_successor(UnmountRequest::sync)) {
-    while (!has_socket_input(*connection, 100) && monotonic_seconds() < deadline) {
-    }
+    (void)has_input_within(*connection, deadline - monotonic_seconds());
     ::close(*connection);
     if (monotonic_seconds() >= deadline)
       return fail(Errc::timed_out,
@@ -170,8 +134,7 @@ Result<void> UnmountSync::after_unmount() {
   ::shutdown(connection_, SHUT_WR);
   TRY(receive_sync_result());
   // If the process were killed before it has ended its session, other clients would wait for its leases.
-  constexpr int kExitTimeoutMs = 3000;
-  (void)has_socket_input(connection_, kExitTimeoutMs);
+  (void)has_input_within(connection_, kExitSeconds);
   return {};
 }
 
@@ -183,7 +146,7 @@ void UnmountSync::abandon() {
 void UnmountSync::abandon_successor() {
   for (const double deadline = monotonic_seconds() + kSuccessorSeconds; has_died_; sleep_seconds(0.02)) {
     if (const Result<int> connection = ask_successor(UnmountRequest::abandon)) {
-      (void)has_socket_input(*connection, static_cast<int>(kSuccessorSeconds * 1000));
+      (void)has_input_within(*connection, kSuccessorSeconds);
       ::close(*connection);
       return;
     }
@@ -200,7 +163,7 @@ Result<void> UnmountSync::request(UnmountRequest kind, double deadline) {
   Result<MountAnswer> reply = receive(std::min(deadline, monotonic_seconds() + kMountProbeSeconds));
   if (!reply && reply.error().code == Errc::timed_out) {
     // A killed process keeps its socket while one of its threads hangs in the kernel.
-    if (is_peer_ending(connection_)) return fail(Errc::connection_lost);
+    if (is_being_killed(peer_of(connection_))) return fail(Errc::connection_lost);
     reply = receive(deadline);
   }
   if (!reply) return fail(reply.error());
@@ -209,8 +172,7 @@ Result<void> UnmountSync::request(UnmountRequest kind, double deadline) {
 }
 
 Result<MountAnswer> UnmountSync::receive(double deadline) {
-  while (!has_socket_input(connection_, 100))
-    if (monotonic_seconds() >= deadline) return fail(Errc::timed_out);
+  if (!has_input_within(connection_, deadline - monotonic_seconds())) return fail(Errc::timed_out);
   TRY_ASSIGN(const Buffer body, receive_message(connection_));
   return wire::decode<MountAnswer>(body);
 }

@@ -10,13 +10,11 @@
 
 namespace claudefs::app {
 
+bool has_input_within(int connection, double seconds);  // or its end
+
 // In the mount process. Waits through any outage, until `*abandoned`.
 runtime::Task<Result<void>> sync_until_durable(runtime::Env& env, client::FileSystem& files,
                                                const bool* abandoned);
-// Replies to an UnmountRequest, and closes `connection`. `undelivered` gets a result that no user has seen.
-runtime::Task<void> serve_unmount(runtime::Env& env, std::function<runtime::Task<Result<void>>()> sync,
-                                  const bool* abandoned, int connection,
-                                  std::function<void(const Result<void>&)> undelivered);
 
 // A successor that does not serve yet, or only commits, has a socket for MountSocket::open() under this name.
 // It keeps connections open until it serves or exits. The mount's own name would not do: after an unmount it

@@ -1,17 +1,17 @@
 #include "app/mount/upgrade.h"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <sys/mman.h>
 #include <sys/sendfile.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <climits>
-
 #include "app/manage.h"
-#include "app/process/process.h"
+#include "app/mount/mount_paths.h"
+#include "app/mount/unmount_sync.h"
+#include "manage/core/cluster_access.h"
+#include "meta/operations.h"
 #include "wire/codec.h"
 
 namespace claudefs::app {
@@ -21,7 +21,7 @@ namespace {
 Result<int> executable_outside(const access::fuse::Mounted& mounted) {
   const int program = ::open("/proc/self/exe", O_PATH | O_CLOEXEC);
   if (program < 0) return fail_errno(errno, "open /proc/self/exe");
-  if (!lies_in_mount(program, mounted)) return program;
+  if (!lies_on(program, mounted.device)) return program;
   ::close(program);
   const int file = ::open("/proc/self/exe", O_RDONLY | O_CLOEXEC),
             copy = ::memfd_create("claudefs", MFD_CLOEXEC);
@@ -36,9 +36,7 @@ Result<int> executable_outside(const access::fuse::Mounted& mounted) {
 }
 
 Result<Buffer> receive_from_old_process(int connection, unsigned timeout_seconds, int* descriptor) {
-  pollfd answer{.fd = connection, .events = POLLIN, .revents = 0};
-  const int timeout_ms = static_cast<int>(std::min<u64>(u64{timeout_seconds} * 1000, INT_MAX));
-  if (timeout_ms != 0 && TEMP_FAILURE_RETRY(::poll(&answer, 1, timeout_ms)) == 0)
+  if (timeout_seconds != 0 && !has_input_within(connection, timeout_seconds))
     return fail(
         Errc::timed_out,
         fmt::format("the mount's process has not committed its changes within {} s, and keeps the mount: "
@@ -47,17 +45,10 @@ Result<Buffer> receive_from_old_process(int connection, unsigned timeout_seconds
   return receive_message(connection, descriptor);
 }
 
-// Returns -1 for a mount of an older release or of another container.
-Result<int> ask_for_supervisor(const access::fuse::Mounted& mounted, unsigned timeout_seconds) {
-  // An older release sees one of the two queries. Without them it would list the whole trash.
-  TRY_ASSIGN(
-      const int connection,
-      ask_mount(mounted, {.quota = {.asked = true}, .survival = true, .upgrade_from = root_directory_id()}));
-  int upgrades = -1;
-  const Result<Buffer> answered = receive_from_old_process(connection, timeout_seconds, &upgrades);
-  ::close(connection);
-  TRY(answered);
-  return upgrades;
+Result<HandoverAnswer> accepted(const Buffer& body) {
+  TRY_ASSIGN(HandoverAnswer answer, wire::decode<HandoverAnswer>(body));
+  if (!answer.refusal.empty()) return fail(Errc::busy, answer.refusal);
+  return answer;
 }
 
 void start_new_process(int command, const std::string& mount_point,
@@ -70,6 +61,22 @@ void start_new_process(int command, const std::string& mount_point,
   ::close(held[kHeldProgram]);
 }
 
+// The query has no effect. It bears the session, because the rights of a new certificate may not cover that.
+runtime::Task<Result<void>> ask_shards(runtime::Env& env, MountDaemonOptions options, SessionId session,
+                                       std::set<ShardId> shards) {
+  const ClusterClient cluster = connect_cluster(env, options.spec, options.seeds, std::chrono::seconds(5));
+  Result<void> outcome = co_await cluster.router->refresh().result();
+  for (auto shard = shards.begin(); outcome && shard != shards.end(); ++shard) {
+    const meta::GetAttributes query(InodeId::make({}, *shard, 0));
+    const auto reply =
+        co_await cluster.router->call_for_leases(*shard, query.kKind, {session, 0, 0}, wire::encode(query))
+            .result();
+    if (!reply) outcome = fail(reply.error());
+  }
+  co_await cluster.rpc->stop();
+  co_return outcome ? outcome : fail(explained(outcome.error(), options.cluster_file));
+}
+
 }  // namespace
 
 std::string root_directory_id() {
@@ -78,28 +85,15 @@ std::string root_directory_id() {
   return fmt::format("{}:{}", root.st_dev, root.st_ino);
 }
 
-bool has_own_capabilities(u32 pid) {
-  const auto of = [](const auto& process) {
-    const std::string status = read_file(fmt::format("/proc/{}/status", process)).value_or("");
-    const std::size_t at = status.find("\nCapEff:");
-    return std::pair(at == std::string::npos ? 0 : std::strtoull(&status[at + 8], nullptr, 16),
-                     read_file(fmt::format("/proc/{}/uid_map", process)).value_or(""));
-  };
-  const auto [own, own_users] = of("self");
-  const auto [its, its_users] = of(pid);
-  return pid != 0 && (own & ~its) == 0 && own_users == its_users;
-}
-
-bool lies_in_mount(int descriptor, const access::fuse::Mounted& mounted) {
-  struct statx file{};
-  return ::statx(descriptor, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &file) == 0 &&
-         fmt::format("{}:{}", file.stx_dev_major, file.stx_dev_minor) == mounted.device;
-}
-
 Result<int> request_upgrade(const access::fuse::Mounted& mounted, const std::string& mount_point,
                             unsigned timeout_seconds, const Buffer& options) {
   TRY_ASSIGN(const int program, executable_outside(mounted));
-  TRY_ASSIGN(const int upgrades, ask_for_supervisor(mounted, timeout_seconds));
+  // An older release sees one of the two queries. Without them it would list the whole trash.
+  TRY_ASSIGN(
+      const int connection,
+      ask_mount(mounted, {.quota = {.asked = true}, .survival = true, .upgrade_from = root_directory_id()}));
+  int upgrades = -1;  // none comes from a mount of an older release or of another container
+  TRY(receive_from_old_process(connection, timeout_seconds, &upgrades));
   int ends[2];
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) return fail_errno(errno, "socketpair");
   // Both are in the socket before the supervisor gets it, so that it never waits for this process.
@@ -109,7 +103,7 @@ Result<int> request_upgrade(const access::fuse::Mounted& mounted, const std::str
     TRY(send_message(upgrades, {}, ends[1]));
   else
     start_new_process(ends[1], mount_point, launch_environment(mount_point));
-  for (const int descriptor : {program, upgrades, ends[1]}) ::close(descriptor);
+  for (const int descriptor : {program, connection, upgrades, ends[1]}) ::close(descriptor);
   return ends[0];
 }
 
@@ -120,15 +114,30 @@ void accept_upgrade(const HeldDescriptors& held, const std::string& mount_point,
   ::close(command);
 }
 
-Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted, unsigned timeout_seconds) {
+Result<void> try_cluster(const MountDaemonOptions& options, SessionId session, std::set<ShardId> shards) {
+  shards.insert(ShardId{0});
+  const auto ask = [&](runtime::Reactor& reactor) {
+    return ask_shards(reactor.env(), options, session, shards);
+  };
+  return run_on_reactor(ask, {.reactors = 1});
+}
+
+Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted, unsigned timeout_seconds,
+                                 const OptionsFromSaved& options_from) {
   TRY_ASSIGN(const int connection, ask_mount(mounted, {.hand_over = true,
                                                        .supports_idmap = true,
                                                        .supports_passthrough = true,
                                                        .state_versions = {client::kMountStateVersion}}));
   int device = -1;
   TRY_ASSIGN(const Buffer body, receive_from_old_process(connection, timeout_seconds, &device));
-  TRY_ASSIGN(const HandoverAnswer answer, wire::decode<HandoverAnswer>(body));
-  if (!answer.refusal.empty()) return fail(Errc::busy, answer.refusal);
+  if (device < 0) {
+    TRY_ASSIGN(const HandoverAnswer offer, accepted(body));
+    TRY_ASSIGN(const MountDaemonOptions options, options_from(offer.options));
+    TRY(try_cluster(options, offer.session, {}));
+    TRY(send_message(connection, Buffer::copy_of(as_bytes(secret_of(options.spec)))));
+    TRY_ASSIGN(const Buffer paused, receive_from_old_process(connection, timeout_seconds, nullptr));
+    TRY(accepted(paused));
+  }
   // Programs wait now. The kernel's timer also ends a process that hangs or is stopped. It must do
   // so before the silent session can be fenced, unless an older release still keeps that alive.
   sigevent expiry{.sigev_signo = SIGKILL, .sigev_notify = SIGEV_SIGNAL};
@@ -139,7 +148,7 @@ Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted, unsigned 
     return fail_errno(errno, "start a timer");
   TakenMount out;
   if (device >= 0) {
-    TRY_ASSIGN(out, take_older_mount(connection, body, device, mounted.device));
+    TRY_ASSIGN(out, take_older_mount(connection, body, device, mounted.device, options_from));
   } else {
     TRY(send_message(connection, {}));
     for (int& descriptor : out.held) TRY(receive_message(connection, &descriptor));

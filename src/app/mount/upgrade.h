@@ -1,17 +1,13 @@
 // `claudefs mount --replace`, a planned restart with another executable: docs/architecture/handover.md.
 #pragma once
 
-#include "app/mount/launch.h"
-#include "app/mount/mount_memory.h"
+#include "app/mount/mount_daemon.h"
 #include "manage/local/mount_socket.h"
 
 namespace claudefs::app {
 
 // Identifies this process's root directory. An executable from another one may need that one's libraries.
 std::string root_directory_id();
-// Whether that process has all of this one's, in the same user namespace. No other may give it code to run.
-bool has_own_capabilities(u32 pid);
-bool lies_in_mount(int descriptor, const access::fuse::Mounted& mounted);
 
 // The command. The mount's supervisor starts this executable; if it cannot, this process does. Returns a
 // socket to the new process, which reads `options` from it, and reports there as a Daemonizer does.
@@ -22,20 +18,29 @@ Result<int> request_upgrade(const access::fuse::Mounted& mounted, const std::str
 void accept_upgrade(const HeldDescriptors& held, const std::string& mount_point,
                     const std::vector<std::string>& environment);
 
-struct HandoverAnswer {  // to MountQuestion::hand_over; without a refusal, the HeldDescriptors follow
+// To MountQuestion::hand_over. The first comes before the pause. After the second, the HeldDescriptors
+// follow.
+struct HandoverAnswer {
   std::string refusal;
-  static auto fields(auto& self) { return field_list(self.refusal); }
+  Buffer options = {};  // RecordKind::mount
+  SessionId session{};
+  static auto fields(auto& self) { return field_list(self.refusal, self.options, self.session); }
 };
+inline std::string secret_of(const cluster::ClusterSpec& spec) {
+  return spec.enrolled ? spec.enrolled->key : spec.secret;
+}
 
 struct TakenMount {
   HeldDescriptors held;
-  // Call it once the cluster has answered. A process that is late for that is killed. It may block.
-  std::function<Result<void>(MountLife&)> confirm = [](MountLife&) { return Result<void>(); };
+  decltype(MountDaemonOptions::confirm_upgrade) confirm = [](MountLife&) { return Result<void>(); };
 };
-// The new process. The mount has paused when this returns.
-Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted, unsigned timeout_seconds);
+using OptionsFromSaved = std::function<Result<MountDaemonOptions>(const Buffer&)>;
+// The new process. It first tries the cluster with its options. The mount has paused when this returns.
+Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted, unsigned timeout_seconds,
+                                 const OptionsFromSaved& options_from);
+Result<void> try_cluster(const MountDaemonOptions& options, SessionId session, std::set<ShardId> shards);
 // older_releases.cpp: if the answer has come with /dev/fuse.
 Result<TakenMount> take_older_mount(int connection, const Buffer& answer, int device,
-                                    const std::string& number);
+                                    const std::string& number, const OptionsFromSaved& options_from);
 
 }  // namespace claudefs::app

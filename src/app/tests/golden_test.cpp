@@ -1,7 +1,7 @@
 // Goal: a mount can go to a process of a later release.
 #include "wire/tests/golden.h"
 #include "app/manage.h"
-#include "app/mount/mount_daemon.h"
+#include "app/mount/upgrade.h"
 #include "manage/local/mount_socket.h"
 
 namespace claudefs::app {

@@ -24,9 +24,9 @@ TEST(MountOptions, AreSplitAtCommasOutsideQuotes) {
 
 TEST(MountOptions, AListOfCpusKeepsItsCommas) {
   const MountSettings settings = settings_of("cpus=0-3,8,10,nonempty,numa-nodes=\"0,2\"");
-  EXPECT_EQ(settings.cpus, "0-3,8,10");
-  EXPECT_EQ(settings.numa_nodes, "0,2");
-  EXPECT_TRUE(settings.nonempty);
+  EXPECT_EQ(settings.daemon.network.pinning.cpus, "0-3,8,10");
+  EXPECT_EQ(settings.daemon.network.pinning.numa_nodes, "0,2");
+  EXPECT_TRUE(settings.daemon.mount.allow_not_empty);
 }
 
 TEST(MountOptions, WhatFstabKnowsIsTaken) {
@@ -35,18 +35,18 @@ TEST(MountOptions, WhatFstabKnowsIsTaken) {
       "X-mount.mkdir,suid,dev,exec,async,atime,diratime,norelatime,nolazytime,noiversion,nomand,mand,loud,"
       "acl,"
       "xattr,user_xattr,hard,intr,fg,default_permissions,user_id=0,group_id=0,rootmode=40000,kernel_cache");
-  EXPECT_EQ(none.flags, 0ul);
+  EXPECT_EQ(none.daemon.mount.flags, 0ul);
   EXPECT_TRUE(none.warnings.empty());
   const MountSettings user = settings_of("rw,noexec,nosuid,nodev,,user");
-  EXPECT_EQ(user.flags, MS_NOEXEC | MS_NOSUID | MS_NODEV);
+  EXPECT_EQ(user.daemon.mount.flags, MS_NOEXEC | MS_NOSUID | MS_NODEV);
   EXPECT_TRUE(settings_of("remount,ro").remount);
-  EXPECT_EQ(settings_of("fsname=data").shown_source, "data");
-  EXPECT_EQ(settings_of("max_read=131072").read_bytes_max, 131072u);
+  EXPECT_EQ(settings_of("fsname=data").daemon.mount.source, "data");
+  EXPECT_EQ(settings_of("max_read=131072").daemon.mount.read_bytes_max, 131072u);
   EXPECT_EQ(settings_of("uring=off").uring, "off");
-  EXPECT_EQ(settings_of("cache-dir=/a,cache-size=1G").cache_directory, "/a");
-  EXPECT_EQ(settings_of("log-file=/a,cluster=/b").log_file, "/a");
-  EXPECT_TRUE(settings_of("metrics=off,metrics-tls").metrics.tls);
-  EXPECT_EQ(settings_of("metrics-tls,metrics-token-file=/a").metrics.token_file, "/a");
+  EXPECT_EQ(settings_of("cache-dir=/a,cache-size=1G").daemon.disk_cache.path, "/a");
+  EXPECT_EQ(settings_of("log-file=/a,cluster=/b").daemon.log_file, "/a");
+  EXPECT_TRUE(settings_of("metrics=off,metrics-tls").daemon.metrics.tls);
+  EXPECT_EQ(settings_of("metrics-tls,metrics-token-file=/a").daemon.metrics.token_file, "/a");
   EXPECT_EQ(settings_of("uid=0,gid=0,umask=022,soft,bg,retry=3,noacl").warnings.size(), 7u);
 }
 
@@ -60,6 +60,7 @@ TEST(MountOptions, AMisspeltOneIsNamed) {
   ASSERT_FALSE(done);
   EXPECT_NE(done.error().text.find("nosiud"), std::string::npos);
   EXPECT_FALSE(apply_mount_option(settings, "max_read=lots"));
+  EXPECT_FALSE(apply_mount_option(settings, "cpus="));
 }
 
 }  // namespace

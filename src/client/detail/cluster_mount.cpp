@@ -51,6 +51,7 @@ runtime::Task<Result<void>> ClusterMount::start() {
         "the cluster was restored or recreated after this mount was made: unmount and mount again");
   links_ = cluster::Links::create(env_, *rpc_, *router_, settings_.routing);
   ChunkIoFactory keep = [this](SessionId session, codec::DomainKey key) {
+    session_ = session;
     chunks_ = data::create_spread_chunk_io({env_, *rpc_, *router_, session, key}, settings_.chunks, links_);
     return chunks_;
   };

@@ -70,6 +70,13 @@ TEST_F(HandoverTest, an_unread_directory_is_still_checked) {
   EXPECT_TRUE(cluster.run(next, next.fs->read_directory(allowed, 0, false)));
 }
 
+TEST_F(HandoverTest, it_is_refused_while_a_shard_that_the_successor_needs_is_silent) {
+  create(old, "open");
+  ASSERT_TRUE(cluster.run(old, old.fs->prepare_handover()));
+  cluster.loses_requests_of = meta::ShardUsage::kKind;
+  EXPECT_FALSE(cluster.run(old, old.fs->prepare_handover()));
+}
+
 // If an old line fails, raise kMountStateVersion.
 TEST(Golden, TheRecordsOfAMount) {
   wire::GoldenLines lines("client.txt");

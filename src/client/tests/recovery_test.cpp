@@ -108,5 +108,61 @@ TEST_F(RecoveryTest, the_recall_of_another_file_does_not_wait_for_the_replay) {
   EXPECT_TRUE(next.fs->is_recovering());
 }
 
+// The successor takes 2 s for each batch of "large", and needs five.
+struct SlowReplayTest : RecoveryTest {
+  SharedCluster::Client& start_dead() {
+    cluster.raise_level();
+    Options options = with_records();
+    options.flush_run_bytes = options.dirty_bytes_total = options.dirty_bytes_per_file = 512_MiB;
+    return cluster.add_client("dead", options);
+  }
+  void fill(HandleId large) {
+    std::string content(1_MiB, 0);
+    for (char& each : content) each = static_cast<char>(dead.node.random().next());
+    for (u64 at = 0; at < kLarge; at += content.size()) ASSERT_TRUE(write(dead, large, at, content));
+  }
+  void restart(const std::string& from, const std::string& name) {
+    (next ? next->fs : dead.fs)->commit_records();
+    memory = std::make_shared<std::vector<std::byte>>(*memory);
+    cluster.world.isolate(from);
+    next = &cluster.add_client(name, with_records());
+    next->chunks->delay = 2s;
+    scopes.emplace_back(next->node.executor()).spawn(next->fs->recover());
+  }
+  static constexpr u64 kLarge = 130_MiB;
+  const bool has_room = (memory->resize(192_MiB), true);
+  SharedCluster::Client& dead = start_dead();
+  SharedCluster::Client* next = nullptr;
+  std::list<runtime::Scope> scopes;
+};
+
+TEST_F(SlowReplayTest, a_directory_and_an_open_file_do_not_wait_for_other_files) {
+  const Opened large = create(dead, "large"), other = create(dead, "other");
+  ASSERT_TRUE(cluster.run(dead, dead.fs->sync_all()));
+  fill(large.handle);
+  restart("dead", "next");
+  create(b, "new");
+  ASSERT_TRUE(write(b, open(b, other.inode.id, writing()), 0, "mine"));
+  ASSERT_TRUE(cluster.run(b, b.fs->sync_all()));
+  EXPECT_GT(next->fs->dirty_bytes(), 0u) << "the replay is over";
+}
+
+TEST_F(SlowReplayTest, a_recalled_file_is_replayed_first_and_only_once) {
+  const Opened large = create(dead, "large"), small = create(dead, "small");
+  ASSERT_TRUE(cluster.run(dead, dead.fs->sync_all()));
+  fill(large.handle);
+  ASSERT_TRUE(write(dead, small.handle, 0, "pending"));
+  restart("dead", "next");
+  const HandleId there = open(b, small.inode.id, writing());
+  EXPECT_EQ(read(b, there), "pending");
+  ASSERT_TRUE(write(b, there, 0, "changed"));
+  ASSERT_TRUE(cluster.run(b, b.fs->sync_all()));
+  ASSERT_GT(next->fs->dirty_bytes(), 0u) << "the replay is over";
+  restart("next", "third");
+  EXPECT_EQ(cluster.run(b, b.fs->get_attributes(large.inode.id))->size, kLarge);
+  ASSERT_TRUE(cluster.world.run_until([&] { return !next->fs->is_recovering(); }, 60s));
+  EXPECT_EQ(read(b, there), "changed");
+}
+
 }  // namespace
 }  // namespace claudefs::client::testing

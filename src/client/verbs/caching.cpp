@@ -134,7 +134,7 @@ Task<Result<std::vector<meta::Extent>>> CacheAccess::extents(InodeId inode, meta
   constexpr u64 kBytesPerCall = 256_MiB;  // so that their extents fit into the file's cache
   const FilePtr file = state_.files.find(inode);
   if (file == nullptr) co_return fail(Errc::stale, "the file is closed");
-  if (state_.session.is_replaying()) co_return fail(Errc::unavailable, "the session has expired");
+  if (state_.session.awaits_replay(inode)) co_return fail(Errc::unavailable, "the session has expired");
   const SessionId session = state_.session.id();
   // The records of a dead process lack the file's size, which comes with any extents.
   if (state_.recovery.is_under_way()) co_await state_.reader.load_extents(file, 0, 1, 1);

@@ -1,6 +1,7 @@
 #include "base/mutant.h"
 #include "client/detail/state.h"
 #include "client/detail/write/write_space.h"
+#include "runtime/deadline.h"
 
 namespace claudefs::client {
 namespace {
@@ -75,6 +76,25 @@ Task<Result<void>> FileSystem::flush_all() {
 }
 
 Task<Result<void>> FileSystem::prepare_handover() {
+  // A successor serves no request until the shard of each open file has answered.
+  constexpr runtime::Duration kShardsAnswerWithin = std::chrono::seconds(5);
+  std::set<ShardId> shards{ShardId{0}};
+  for (const auto& [inode, file] : state_->files.all())
+    if (file->handles != 0 && !is_in_snapshot(inode)) shards.insert(inode.shard());
+  runtime::Executor& executor = state_->env.executor();
+  std::vector<Task<Result<meta::ShardUsageReply>>> asked;
+  for (const ShardId shard : shards)
+    asked.push_back(runtime::with_deadline(executor, state_->env.now() + kShardsAnswerWithin,
+                                           state_->session.router().call(shard, meta::ShardUsage())));
+  for (auto shard = shards.begin();
+       const auto& reply : co_await runtime::join_all(executor, std::move(asked))) {
+    if (!reply)
+      co_return fail(Errc::unavailable,
+                     fmt::format("the mount needs metadata shard {}, which does not answer ({}): see "
+                                 "`claudefs status`",
+                                 *shard, reply.error().text));
+    ++shard;
+  }
   co_await state_->purge_guard.tell_untold();
   co_await state_->read_times.tell(&state_->files);
   co_return co_await flush_all().result();

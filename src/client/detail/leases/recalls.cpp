@@ -56,6 +56,7 @@ Task<Result<net::Reply>> Recalls::on_recall(net::Request request) {
 
 Task<void> Recalls::obey_and_catch_up(meta::RecallWithMode recall) {
   co_await inherited_.before_recall(recall.inode);
+  if (inherited_.exist && !inherited_.replayed.is_set()) session_.note_replayed(recall.session, recall.inode);
   const std::shared_ptr<void> ending = co_await slices_.await_end(recall);
   co_await obey(recall);
   co_await common_.cache->catch_up();
@@ -111,6 +112,7 @@ Task<Result<net::Reply>> Recalls::on_bulk_recall(net::Request request) {
 
 bool Recalls::is_idle(InodeId file) {
   if (held_.needs(file) || leases_.is_leaving(file) || promises_.has(file)) return false;
+  if (inherited_.may_have_changes(file)) return false;
   if (files_.find(file) == nullptr) common_.end_loan(file);  // its last use may be an open
   return files_.find(file) == nullptr;
 }

@@ -13,17 +13,24 @@ struct InheritedLeases {
   explicit InheritedLeases(runtime::Executor& executor)
       : replayed(executor), attributes_dropped(executor), names_expired(executor) {}
 
+  // Without an inode, for a bulk recall, which must then skip those that may_have_changes().
   runtime::Task<void> before_recall(InodeId inode) {
     if (!exist || CFS_MUTANT(recovery_returns_leases_early)) co_return;
-    const bool is_file = inode != InodeId{} && !meta::may_be_directory(inode);
-    if (!is_file || !in_use || in_use->contains(inode)) co_await replayed.wait();
-    co_await (meta::may_be_directory(inode) ? names_expired : attributes_dropped).wait();
+    co_await attributes_dropped.wait();
+    if (!changed) co_await replayed.wait();
+    if (may_have_changes(inode)) co_await replay_changes_of(inode);
+    for_writing.erase(inode);
+    std::erase_if(ranges, [inode](const meta::RangeLease& each) { return each.inode == inode; });
+    if (meta::may_be_directory(inode)) co_await names_expired.wait();
+  }
+  bool may_have_changes(InodeId inode) const {
+    return exist && !replayed.is_set() && (!changed || changed->contains(inode));
   }
 
   bool exist = false;
   runtime::Event replayed, attributes_dropped, names_expired;  // the last is set after the second
-  // The files that are open or have pending changes. Nothing: any may, so each recall waits for the replay.
-  std::optional<std::set<InodeId>> in_use;
+  std::optional<std::set<InodeId>> changed;                    // by the pending changes; nothing: any may be
+  std::function<runtime::Task<void>(InodeId)> replay_changes_of;
   // Those that the pending changes rely on, for a new leader. Empty after the replay.
   std::set<InodeId> for_writing;
   std::vector<meta::RangeLease> ranges;

@@ -215,8 +215,9 @@ void Recovery::load_inherited_leases() {
   const auto add_change = [&](const PendingChange& change) {
     const InodeId first = change.inodes.front();
     if (change.kind() == meta::CommitWrite::kKind && is_shared(first)) {
+      meta::RangeSet& written = ranges[first];
       const meta::TimedWrite write = *wire::decode<meta::TimedWrite>(change.body());
-      for (const meta::Extent& extent : write.extents) ranges[first].add({extent.offset, extent.length});
+      for (const meta::Extent& extent : write.extents) written.add({extent.offset, extent.length});
       return;
     }
     state_.inherited.for_writing.insert(change.inodes.begin(), change.inodes.end());
@@ -228,15 +229,15 @@ void Recovery::load_inherited_leases() {
       state_.inherited.for_writing.insert(file);
       continue;
     }
+    meta::RangeSet& written = ranges[file];  // stays empty if only attributes have changed
     for (const DirtySet* set : {&buffer.dirty, &buffer.flushing})
-      for (const DirtySet::Run& run : set->runs()) ranges[file].add({run.offset, run.length});
+      for (const DirtySet::Run& run : set->runs()) written.add({run.offset, run.length});
   }
-  for (const auto& [file, its] : ranges) state_.inherited.ranges.push_back({file, its.ranges()});
-  std::set<InodeId>& in_use = state_.inherited.in_use.emplace(state_.inherited.for_writing);
-  for (const auto& [file, its] : ranges) in_use.insert(file);
-  for (const auto& [file, basis] : pending.files) in_use.insert(file);
-  for (const auto& [file, saved] : inherited_.files) in_use.insert(file);
-  for (const auto& [file, open] : state_.files.all()) in_use.insert(file);
+  state_.inherited.changed = state_.inherited.for_writing;
+  for (const auto& [file, its] : ranges) {
+    if (!its.ranges().empty()) state_.inherited.ranges.push_back({file, its.ranges()});
+    state_.inherited.changed->insert(file);
+  }
 }
 
 // Any record may be missing, so the others could complete the wrong file. They are kept for recovery.
@@ -265,7 +266,7 @@ void Recovery::distrust_all() {
   for (const InodeId inode : inodes) replayed(inode).conflicts = true;
   state_.inherited.for_writing.clear();
   state_.inherited.ranges.clear();
-  state_.inherited.in_use.reset();
+  state_.inherited.changed.reset();
   const Error loss{Errc::io_error, "the mount's process died and left damaged state; changes may be lost"};
   for (auto& [id, handle] : state_.files.handles())
     if (handle.flags.write && !std::exchange(handle.conflicted, true))

@@ -38,6 +38,7 @@ Task<void> release_dead_reserve(State* state, RecordStore::Found reserve) {
 Task<void> Recovery::run() {
   inherited_.left.resolve = std::bind_front(&Recovery::resolve_pending, this);
   state_.replayer.start(std::exchange(inherited_, {}));
+  state_.inherited.replay_changes_of = std::bind_front(&Replayer::hurry, &state_.replayer);
   state_.recorder.commit();
   state_.recorder.store().clear_damage();  // its consequences are recorded now
   state_.scope.spawn(revoke_inherited());
@@ -50,7 +51,6 @@ Task<void> Recovery::run() {
   co_await state_.session.end_of_replay();
   state_.inherited.for_writing.clear();
   state_.inherited.ranges.clear();
-  state_.inherited.in_use.reset();
   state_.recorder.commit();
   // The remaining requests may wait for other clients, and those for this one.
   state_.inherited.replayed.set();

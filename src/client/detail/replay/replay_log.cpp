@@ -198,6 +198,34 @@ std::vector<std::vector<ReplayLog::Precondition>> ReplayLog::preconditions(std::
   return out;
 }
 
+bool ReplayLog::has_change_of(InodeId inode) const {
+  return std::ranges::any_of(changes_, [inode](const PendingChange& change) {
+    return std::ranges::count(change.inodes, inode) != 0;
+  });
+}
+
+std::size_t ReplayLog::bring_forward(std::set<InodeId> files, Recorder& recorder) {
+  if (files.empty()) return 0;
+  std::vector<PendingChange> first;
+  bool has_moved = false;
+  for (PendingChange& change : std::exchange(changes_, {})) {
+    if (change.kind() == meta::CommitWrite::kKind && change.inodes.size() == 1 &&
+        files.contains(change.inodes.front())) {
+      has_moved |= !changes_.empty();
+      first.push_back(std::move(change));
+      continue;
+    }
+    for (const InodeId inode : change.inodes) files.erase(inode);
+    changes_.push_back(std::move(change));
+  }
+  // The numbers of the records give the order, so record() must give these new ones.
+  if (has_moved)
+    for (PendingChange& change : first)
+      recorder.erase(RecordKind::replay_step, std::exchange(change.record, 0));
+  changes_.insert(changes_.begin(), std::move_iterator(first.begin()), std::move_iterator(first.end()));
+  return first.size();
+}
+
 void ReplayLog::pop_applied(std::size_t count) {
   for (; count != 0; --count, changes_.pop_front())
     if (changes_.front().basis.raises_version) ++change_basis(changes_.front().inodes.front()).data_version;

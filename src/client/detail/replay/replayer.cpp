@@ -86,6 +86,14 @@ void Replayer::start(Inherited inherited) {
   common_.scope.spawn(run());
 }
 
+Task<void> Replayer::hurry(InodeId inode) {
+  while (run_ != nullptr && (!has_leases() || !run_->has_log || run_->log.has_change_of(inode))) {
+    run_->recalled.insert(inode);
+    co_await advanced_.wait();
+  }
+  if (run_ != nullptr) run_->recalled.erase(inode);
+}
+
 void Replayer::record() {
   Recorder& recorder = common_.recorder;
   if (!recorder) return;
@@ -166,6 +174,7 @@ Task<void> Replayer::run() {
       for (const InodeId inode : change.inodes) events_.conflict(inode, lost_with_session());
   }
   session_.end_replay(done);
+  advanced_.notify_all();
   // The suspension keeps unlinked files until the new session has said that they are open.
   (void)co_await common_.stopping.wait_until(common_.env.now() + 2 * common_.options.hold_interval);
   for (const Expired& each : over->expired) co_await events_.end_session(each.session, each.shards);
@@ -178,12 +187,16 @@ Task<Result<void>> Replayer::replay_all() {
     if (run_->is_inherited && !session_.replays() && session_.id() != first_session)
       co_return fail(lost_with_session());
     while (run_->resumed < run_->expired.size()) co_await resume(&run_->expired[run_->resumed++]);
+    run_->has_log = true;
+    advanced_.notify_all();
     if (log.changes().empty()) {
       co_await check_pages();
       if (run_->resumed == run_->expired.size()) co_return Result<void>();
       continue;
     }
-    std::size_t count = log.batch_size(max, has_leases() ? kLeasedBatchBytes : kReplayBatchBytes);
+    const std::size_t urgent = has_leases() ? log.bring_forward(run_->recalled, common_.recorder) : 0;
+    std::size_t count = log.batch_size(urgent == 0 ? max : std::min(max, urgent),
+                                       has_leases() ? kLeasedBatchBytes : kReplayBatchBytes);
     for (std::size_t i = 0; i < count; ++i)
       if (goes_alone(log.changes()[i])) count = std::max<std::size_t>(i, 1);
     Result<void> done = fail(Errc::stale, "another client changed or locked what it depends on");

@@ -45,6 +45,8 @@ class Replayer {
   // Other requests wait until the replay is over. If one is under way, it goes on under the new session.
   void start(Expired expired);
   void start(Inherited inherited);
+  // Returns when no change of a dead process concerns the inode any more. Its commits go first.
+  Task<void> hurry(InodeId inode);
   bool is_running() const { return run_ != nullptr; }
   void record();  // before a commit
   u64 pending_changes() const { return run_ ? run_->changes : 0; }
@@ -59,10 +61,11 @@ class Replayer {
     std::size_t recorded = 0;                   // likewise
     std::set<ShardId> shards;                   // that it needs; it waits for no other
     std::map<u32, RecoveryDirectory> recovery;  // by uid
-    std::set<InodeId> lost_locks;
+    std::set<InodeId> lost_locks, recalled;
     std::string lost_change;  // could not be kept; later conflicts must not hide it
     bool is_inherited = false;
-    u64 keeping = 0;  // the record of the conflict that is being kept for recovery
+    bool has_log = false;  // the first of `expired` is resumed
+    u64 keeping = 0;       // the record of the conflict that is being kept for recovery
     u64 changes = 0, bytes = 0, replayed = 0, conflicts = 0;
   };
   void add(Expired expired);
@@ -85,6 +88,7 @@ class Replayer {
   const Names& names_;
   Events events_;
   std::unique_ptr<Run> run_;
+  runtime::Condition advanced_{common_.env.executor()};
 };
 
 }  // namespace claudefs::client

@@ -119,7 +119,7 @@ Task<Result<Buffer>> ClusterSession::send(ShardId shard, u16 kind, cluster::Requ
   }
   // During a replay the servers lack changes that programs have seen.
   const bool reads_files = id.sequence == 0 && kind < meta::kFirstDataKind;
-  if (reads_files && replaying_) co_await replayed();
+  if (reads_files && replaying_ && !overtakes_replay(kind, body)) co_await replayed();
   id.session = id.sequence == 0 ? id_ : used;
   const u64 started = leases_.begin_request();
   Result<cluster::ShardReply> reply = co_await call(shard, kind, id, std::move(body)).result();

@@ -137,6 +137,9 @@ class ClusterSession {
   void begin_replay() { replaying_ = true; }
   void end_replay(Result<void> outcome);
   bool is_replaying() const { return replaying_; }
+  // The servers have all of its changes, so what its recall asks them need not wait for the rest.
+  void note_replayed(SessionId session, InodeId inode) { replayed_.emplace(session, inode); }
+  bool awaits_replay(InodeId inode) const { return replaying_ && !replayed_.contains({id_, inode}); }
   // Waits until no replay is under way. Errors: timed_out, refusal(), or why the replay was cut short.
   Task<Result<void>> replayed();
   // Bypasses the filter, takes no leases and waits for a verdict without a timeout. Errors: the shard's;
@@ -226,7 +229,9 @@ class ClusterSession {
   std::optional<runtime::Duration> round_trip_;
   u32 level_ = 0;
   std::map<ShardId, u64> batches_;  // see batch_under_way()
+  bool overtakes_replay(u16 kind, const Buffer& body) const;
   bool replaying_ = false;
+  std::set<std::pair<SessionId, InodeId>> replayed_;
   Result<void> last_replay_;
 };
 

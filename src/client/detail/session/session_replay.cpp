@@ -28,8 +28,16 @@ u64 ClusterSession::batch_under_way(ShardId shard) const {
 
 void ClusterSession::end_replay(Result<void> outcome) {
   replaying_ = false;
+  replayed_.clear();
   last_replay_ = std::move(outcome);
   gone_on_.notify_all();
+}
+
+bool ClusterSession::overtakes_replay(u16 kind, const Buffer& body) const {
+  if (kind == meta::GetExtents::kKind) return !awaits_replay(wire::decode<meta::GetExtents>(body)->inode);
+  if (kind != meta::HoldOpen::kKind) return false;
+  const std::vector<InodeId> open = wire::decode<meta::HoldOpen>(body)->inodes;
+  return open.size() == 1 && !awaits_replay(open.front());
 }
 
 Task<Result<void>> ClusterSession::replayed() {
