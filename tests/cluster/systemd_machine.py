@@ -15,13 +15,19 @@ from lib import children_of, check, noise, wait_for
 
 PATIENCE = 400  # seconds, for an emulated processor
 ADDRESS, CLUSTER = "127.0.0.1:7700", "/etc/claudefs/cluster.toml"
-MOUNTS = {"/mnt/unit": "mnt-unit.mount", "/auto/files": "autofs.service"}
+MOUNTS = {"/mnt/unit": "mnt-unit.mount", "/auto/files": "autofs.service", "/mnt/service": "files.service"}
 SERVICES = ("claudefs-server.service", *MOUNTS.values())
 FILES = {
     "/etc/systemd/system/lab.target": f"[Unit]\nWants=basic.target {' '.join(SERVICES)}\n",
     # The node is on the same machine, so it must stop last.
     "/etc/fstab": f"{ADDRESS} /mnt/unit claudefs _netdev,x-systemd.after=claudefs-server.service,"
                   "x-systemd.mount-timeout=400s,metrics=off 0 0\n",
+    # Without ExitType=cgroup.
+    "/etc/systemd/system/files.service":
+        "[Unit]\nAfter=claudefs-server.service\n[Service]\nOOMPolicy=continue\n"
+        f"ExecStart=claudefs mount --foreground --metrics off {ADDRESS} /mnt/service\n"
+        "ExecStartPost=sh -c 'until mountpoint -q /mnt/service; do sleep 1; done'\n"
+        "ExecStop=claudefs umount --timeout 0 /mnt/service\n",
     "/etc/auto.master": "/auto /etc/auto.claudefs --timeout=0\n",
     "/etc/auto.claudefs": f"files -fstype=claudefs,metrics=off :{ADDRESS}\n",
     "/etc/systemd/system/autofs.service.d/claudefs.conf":
@@ -79,10 +85,16 @@ def processes_in(group: str, word: str) -> list[int]:
     return found
 
 
+def serving_in(group: str) -> list[int]:
+    """A supervisor and a service's init have shielded themselves."""
+    return [pid for pid in processes_in(group, "/usr/bin/claudefs")
+            if Path(f"/proc/{pid}/oom_score_adj").read_text().strip() != "-1000"]
+
+
 def server_in(unit: str) -> int:
     def find() -> list[int]:
         group = f"system.slice/{unit}"
-        found = set(processes_in(group, "/usr/bin/claudefs")) - set(processes_in(group, "fuse-watchdog"))
+        found = set(serving_in(group))
         return list(found) if len(found) == 1 else []
 
     return int(wait_for(find, PATIENCE, f"one serving process in {unit}")[0])
@@ -147,9 +159,8 @@ def package_upgrade(machine: Machine) -> None:
             install(machine)
             for mount, unit in MOUNTS.items():
                 machine.run("claudefs", "mount", "--replace", "--timeout", PATIENCE, mount)
-                wait_for(lambda unit=unit: not processes_in(f"system.slice/{unit}", "(deleted)"), PATIENCE,
-                         f"the end of the old executable in {unit}")
-                server_in(unit)
+                check(server_in(unit) not in processes_in(f"system.slice/{unit}", "(deleted)"),
+                      f"{unit} has the old executable")
         finally:
             machine.path("/tmp/enough").touch()
         count = int(writer.communicate()[0])
@@ -196,6 +207,7 @@ def main() -> None:
     for name, text in FILES.items():
         Path(name).parent.mkdir(parents=True, exist_ok=True)
         Path(name).write_text(text)
+    Path("/mnt/service").mkdir()
     for folder in ("info", "updates"):
         Path("/var/lib/dpkg", folder).mkdir()
     for folder, kept in KEPT.items():

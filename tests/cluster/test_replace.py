@@ -297,7 +297,7 @@ def refused_before_the_pause(pg):
 
     refused("may use only CPUs", "--cpus", "8191")
     file.write_text(with_another_secret(file.read_text()))
-    refused(file.name)
+    refused("not of this cluster")
     file.unlink()
     refused("no cluster file")
     pg.umount(mount)
@@ -361,7 +361,7 @@ def shards_of(pg, node):
 def degraded_cluster(context):
     """A silent node does not lengthen the pause. Without the shard of an open file, the old process keeps the mount."""
     pg = Playground(context.work, "degraded", nodes=4, mount=False).up().admit_older_clients()
-    mounts = [pg.mount_again("degraded", options="uring=off")]
+    mounts = [pg.mount_again("degraded", options="uring=off,names=sync")]
     if older := os.environ.get("CLAUDEFS_0_4_0"):
         with mock.patch.dict(os.environ, CLAUDEFS_BIN=older):
             mounts.append(pg.mount_again("degraded-older", options="uring=off"))
@@ -372,6 +372,8 @@ def degraded_cluster(context):
         Path(directory, "file").touch()
         if os.stat(f"{directory}/file").st_ino >> 44 & 0x3fff in shards[1] & shards[second]:
             break
+    else:
+        raise Failure("no file is in a shard of these two nodes")
     holders = [subprocess.Popen(["sh", "-c", 'exec 3< "$0"; echo; read _', f"{mount}/{number}/file"],
                                 stdin=subprocess.PIPE, stdout=subprocess.PIPE) for mount in mounts]
     check(all(holder.stdout.readline() for holder in holders), "the file cannot be opened")
@@ -380,7 +382,8 @@ def degraded_cluster(context):
         stop_process(stopped[0])
         wait_for(lambda: "down" in call([claudefs(), "status", "--cluster", pg.cluster_file]).out, 60, "a node that is down")
         wait_for(lambda: os.statvfs(mounts[0]), 60, "new leaders")
-        must([claudefs(), "mount", "--replace", mounts[0]], 60)
+        seconds = must([claudefs(), "mount", "--replace", mounts[0]], 60).seconds
+        check_timing(seconds < 1, f"with a silent node, the upgrade takes {seconds:.1f} s")
         stop_process(stopped[1])
         for mount in mounts:
             before = serving(mount)

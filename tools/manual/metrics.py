@@ -19,6 +19,7 @@ TABLES = {
     "src/app/mount/client_metrics.cpp": "metric of a mount",
     "src/app/mount/mount_failover.cpp": "metric of a mount",
     "src/app/mount/mount_page_cache.cpp": "metric of a mount",
+    "src/app/mount/mount_state.cpp": "metric of a mount",
     "src/app/mount/mount_tracer.cpp": "metric of a mount",
     "src/app/gateways/nfs_gateway.cpp": "metric of the NFS server",
     "src/access/s3/detail/gateway.cpp": "metric of the S3 gateway",
@@ -45,7 +46,7 @@ def metrics() -> tuple[dict[str, Metric], list[str]]:
     out: dict[str, Metric] = {}
     problems: list[str] = []
     for file in program_sources():
-        if "MetricKind" not in text_of(file) and "set.histogram(" not in text_of(file):
+        if not re.search(r"MetricKind|set\.(counter|gauge|histogram)\(", text_of(file)):
             continue
         tokens = tokens_of(file)
         for call in calls(tokens, {"gauge", "counter", "histogram", "add"}):

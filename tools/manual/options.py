@@ -58,10 +58,12 @@ def mount_options() -> set[str]:
     for file in ("src/app/mount/mount_options.cpp", "src/access/fuse/detail/mount_flags.cpp"):
         tokens = tokens_of(ROOT / file)
         for at, token in enumerate(tokens):
-            if token.text in ("kWithoutEffect", "kSurprising", "kSettings", "kFlags") and tokens[at + 1].text == "[":
+            is_table = token.text in ("kWithoutEffect", "kSurprising", "kFlags", "switches_of", "texts_of")
+            if is_table and tokens[at - 1].text in (">", "string_view", "Flag"):  # its definition
                 # A name stands behind an opening bracket; in a list of names alone, also behind a comma.
                 before = "{," if token.text == "kWithoutEffect" else "{"
-                listed = tokens[at + 4:closing(tokens, at + 4)] if tokens[at + 3].text == "=" else []
+                begin = next(index for index in range(at, len(tokens)) if tokens[index].text == "{")
+                listed = tokens[begin:closing(tokens, begin)]
                 out |= {name.text for sign, name in zip(listed, listed[1:])
                         if name.kind == "string" and sign.text in before}
             if token.text == "name" and tokens[at + 1].text == "=" and tokens[at + 3].kind == "string":

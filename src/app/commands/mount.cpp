@@ -11,6 +11,7 @@
 
 #include <fmt/format.h>
 
+#include "access/fuse/kernel_probe.h"
 #include "app/cli.h"
 #include "app/mount/container_init.h"
 #include "app/mount/mount_budgets.h"
@@ -247,8 +248,10 @@ std::string fallback_warnings(const runtime::UnusedPaths& unused) {
   return out;
 }
 
-// Linux 6.15 and later can abort a connection when one of its requests has waited so many seconds.
-void warn_of_request_timeout() {
+void warn_of_kernel() {
+  if (!access::fuse::failed_store_raises_size().value_or(true))
+    std::fputs("warning: on this kernel, reads of a file that another mount extends may be short\n", stderr);
+  // Linux 6.15 and later can abort a connection when one of its requests has waited so many seconds.
   for (const char* name : {"default_request_timeout", "max_request_timeout"})
     if (const int seconds =
             std::atoi(read_file(fmt::format("/proc/sys/fs/fuse/{}", name)).value_or("").c_str()))
@@ -453,7 +456,7 @@ Result<void> run(MountFlags options, bool for_mount8) {
   TRY_ASSIGN(const MountDaemonOptions daemon, daemon_options(options));
   if (options.fake) return {};
   TRY(access::fuse::check_mount_point(daemon.mount));  // check this before waiting for the cluster
-  warn_of_request_timeout();
+  warn_of_kernel();
   if (!daemon.disk_cache.warning.empty())
     std::fprintf(stderr, "warning: %s\n", daemon.disk_cache.warning.c_str());
   if (!daemon.passthrough.directory.empty())
