@@ -20,7 +20,7 @@ RELEASES = {"CLAUDEFS_OLDER": "bd36922", "CLAUDEFS_PREVIOUS": "5d779f28", "CLAUD
 LINT_BASELINE = "5d779f28"  # files that are older get no clang-tidy in the gate
 # What each area's scenarios need besides the executable.
 CLUSTER_AREAS: dict[str, list[str]] = {
-    "client": ["lab", "client-setup"], "nodes": [], "disks": ["lab"], "space": [], "nfs": ["lab"], "store": [],
+    "client": ["lab", "client-setup", "csi"], "nodes": [], "disks": ["lab"], "space": [], "nfs": ["lab"], "store": [],
     "admin": ["browser", "lab"], "smb": ["lab", "samba"], "sites": [], "kubernetes": ["kubernetes-setup"],
     "slurm": ["slurm-setup"],
 }

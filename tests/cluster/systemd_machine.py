@@ -24,7 +24,7 @@ FILES = {
                   "x-systemd.mount-timeout=400s,metrics=off 0 0\n",
     # Without ExitType=cgroup.
     "/etc/systemd/system/files.service":
-        "[Unit]\nAfter=claudefs-server.service\n[Service]\nOOMPolicy=continue\n"
+        f"[Unit]\nAfter=claudefs-server.service\nConditionPathExists={CLUSTER}\n[Service]\nOOMPolicy=continue\n"
         f"ExecStart=claudefs mount --foreground --metrics off {ADDRESS} /mnt/service\n"
         "ExecStartPost=sh -c 'until mountpoint -q /mnt/service; do sleep 1; done'\n"
         "ExecStop=claudefs umount --timeout 0 /mnt/service\n",
@@ -71,7 +71,11 @@ class Machine:
         subprocess.run(self.command("systemctl", "reboot"), check=False)
         self.process.wait(PATIENCE)
         self.boot()
-        self.run("systemctl", "start", *SERVICES)
+        self.start_mounts("start")
+
+    def start_mounts(self, verb: str) -> None:
+        self.run("systemctl", verb, *MOUNTS.values())
+        self.run("ls", *MOUNTS)  # autofs ignores callers outside of its PID namespace
 
 
 def processes_in(group: str, word: str) -> list[int]:
@@ -87,15 +91,18 @@ def processes_in(group: str, word: str) -> list[int]:
 
 def serving_in(group: str) -> list[int]:
     """A supervisor and a service's init have shielded themselves."""
-    return [pid for pid in processes_in(group, "/usr/bin/claudefs")
-            if Path(f"/proc/{pid}/oom_score_adj").read_text().strip() != "-1000"]
+    found = []
+    for pid in processes_in(group, "/usr/bin/claudefs"):
+        with contextlib.suppress(OSError):
+            if Path(f"/proc/{pid}/oom_score_adj").read_text().strip() != "-1000":
+                found.append(pid)
+    return found
 
 
 def server_in(unit: str) -> int:
     def find() -> list[int]:
-        group = f"system.slice/{unit}"
-        found = set(serving_in(group))
-        return list(found) if len(found) == 1 else []
+        found = serving_in(f"system.slice/{unit}")
+        return found if len(found) == 1 else []
 
     return int(wait_for(find, PATIENCE, f"one serving process in {unit}")[0])
 
@@ -130,7 +137,7 @@ def set_up(machine: Machine) -> None:
     machine.run("claudefs", "cluster", "init", "--node", f"1={ADDRESS}", "--shards", "2", "--out", CLUSTER)
     machine.run("chown", "claudefs:", CLUSTER)
     machine.run("systemctl", "enable", "--now", "claudefs-server")
-    machine.run("systemctl", "restart", *MOUNTS.values())
+    machine.start_mounts("restart")
     verify(machine, write_unsynced(machine, "/auto/files", "first"))
 
 

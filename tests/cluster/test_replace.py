@@ -377,6 +377,8 @@ def degraded_cluster(context):
     holders = [subprocess.Popen(["sh", "-c", 'exec 3< "$0"; echo; read _', f"{mount}/{number}/file"],
                                 stdin=subprocess.PIPE, stdout=subprocess.PIPE) for mount in mounts]
     check(all(holder.stdout.readline() for holder in holders), "the file cannot be opened")
+    # Release 0.4.0 reports its open files at the first attempt, and would itself wait for their shards then.
+    one_line(call([claudefs(), "mount", "--replace", "--cpus", "8191", mounts[-1]], 60), "may use only CPUs")
     stopped = [pg.node_pid(1), pg.node_pid(second)]
     try:
         stop_process(stopped[0])

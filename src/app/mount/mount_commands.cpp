@@ -33,8 +33,7 @@ runtime::Task<Result<void>> pause_for_upgrade(Mount& mount, int connection, bool
   co_await mount.client->router().refresh();
   save_options(mount);
   MountDaemonOptions options = mount.options;
-  if (!is_trusted)
-    options.saved_spec.clear();  // the records have the secret, so it must show that it knows it
+  if (!is_trusted) options.saved_spec.clear();  // it must know the secret, which the records would tell it
   const Buffer secret =
       co_await offer(mount, connection, {{}, wire::encode(options), mount.client->session()});
   if (!is_trusted && secret.text() != secret_of(options.spec))
@@ -74,8 +73,8 @@ runtime::Task<Result<void>> leave_mount(Mount& mount, AskedMount asked) {
     life.enter(MountPhase::serving);
     co_return paused;
   }
-  co_await close_socket(mount,
-                        mount.socket);  // the exit may wait for the next process, which needs both addresses
+  // The exit may wait for the next process, which needs both addresses.
+  co_await close_socket(mount, mount.socket);
   co_await mount.metrics.stop();
   mount.client->files().commit_records();
   log::info("mount", "another process serves the mount now", {log::kv("may_return", may_return)});
