@@ -15,13 +15,16 @@ from lib import children_of, check, noise, wait_for
 
 PATIENCE = 400  # seconds, for an emulated processor
 ADDRESS, CLUSTER = "127.0.0.1:7700", "/etc/claudefs/cluster.toml"
-MOUNTS = {"/mnt/unit": "mnt-unit.mount", "/auto/files": "autofs.service", "/mnt/service": "files.service"}
+MOUNTS = {"/mnt/unit": "mnt-unit.mount", "/auto/files": "autofs.service", "/mnt/service": "files.service",
+          "/mnt/used": "mnt-used.mount"}
 SERVICES = ("claudefs-server.service", *MOUNTS.values())
+STARTED = [unit.replace("used.mount", "used.automount") for unit in MOUNTS.values()]
+OPTIONS = "_netdev,x-systemd.after=claudefs-server.service,x-systemd.mount-timeout=400s,metrics=off"
 FILES = {
-    "/etc/systemd/system/lab.target": f"[Unit]\nWants=basic.target {' '.join(SERVICES)}\n",
+    "/etc/systemd/system/lab.target": f"[Unit]\nWants=basic.target claudefs-server.service {' '.join(STARTED)}\n",
     # The node is on the same machine, so it must stop last.
-    "/etc/fstab": f"{ADDRESS} /mnt/unit claudefs _netdev,x-systemd.after=claudefs-server.service,"
-                  "x-systemd.mount-timeout=400s,metrics=off 0 0\n",
+    "/etc/fstab": f"{ADDRESS} /mnt/unit claudefs {OPTIONS} 0 0\n"
+                  f"{ADDRESS} /mnt/used claudefs {OPTIONS},x-systemd.automount 0 0\n",
     # Without ExitType=cgroup.
     "/etc/systemd/system/files.service":
         f"[Unit]\nAfter=claudefs-server.service\nConditionPathExists={CLUSTER}\n[Service]\nOOMPolicy=continue\n"
@@ -74,7 +77,7 @@ class Machine:
         self.start_mounts("start")
 
     def start_mounts(self, verb: str) -> None:
-        self.run("systemctl", verb, *MOUNTS.values())
+        self.run("systemctl", verb, *STARTED)
         self.run("ls", *MOUNTS)  # autofs ignores callers outside of its PID namespace
 
 

@@ -61,7 +61,6 @@ Result<Daemonizer> Daemonizer::detach() {
   ::close(ends[0]);
   ::prctl(PR_SET_PDEATHSIG, SIGTERM);
   if (::getppid() != command) _exit(1);
-  ::setsid();
   give_back_in_background();
   const int null = ::open("/dev/null", O_RDWR | O_CLOEXEC);
   ::dup2(null, 0);
@@ -73,6 +72,8 @@ bool Daemonizer::tell(const std::string& what) {
   const int pipe = std::exchange(pipe_, -1);
   if (pipe < 0) return true;
   ::prctl(PR_SET_PDEATHSIG, 0);
+  // Not earlier: autofs makes all but the automounter's process group wait at the mount point.
+  ::setsid();
   const bool heard = ::write(pipe, what.data(), what.size()) == static_cast<ssize_t>(what.size());
   ::close(pipe);
   return heard;
