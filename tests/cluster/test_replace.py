@@ -303,6 +303,52 @@ def refused_before_the_pause(pg):
     pg.umount(mount)
 
 
+def flags_outlast_the_environment(pg):
+    """A successor has the mount's environment, whose settings a flag may have overridden."""
+    mount, base, words = mount_words(pg, "overridden", pg.cluster_file)
+    cpu = min(os.sched_getaffinity(0))
+    must([*words, "--cpus", str(cpu)], 60, env=clean_environment(pg.work) | {"CLAUDEFS_CPUS": "8191"})
+    os.kill(living(base + ".pid"), signal.SIGKILL)
+    os.statvfs(mount)
+    check(os.sched_getaffinity(living(base + ".pid")) == {cpu}, "the successor has other CPUs")
+    pg.umount(mount)
+
+
+def library_path(pg):
+    """The directory of a library that is opened later, as libfabric is, must reach each new process."""
+    mount, base, words = mount_words(pg, "libraries", pg.cluster_file)
+    must(words, 60)
+    os.mkdir(libraries := base + ".lib")
+    os.symlink(mount, inside := base + ".link")
+    with mock.patch.dict(os.environ, LD_LIBRARY_PATH=f"{libraries}:{inside}"):
+        must([claudefs(), "mount", "--replace", mount], 60)
+    variables = Path(f"/proc/{living(base + '.pid')}/environ").read_text().split("\0")
+    check(f"LD_LIBRARY_PATH={libraries}" in variables, f"the new process has {variables}")
+    pg.umount(mount)
+
+
+def current_permissions(pg):
+    """A call that waits through the pause is checked against the mode that another mount has set before it."""
+    if not IS_ROOT:
+        return
+    mount, there = pg.mount_again("checking", options="uring=off"), Path(pg.mount, "checked")
+    there.mkdir()
+    (there / "file").touch()
+    for before, after in ((0o755, 0o700), (0o700, 0o755)):
+        there.chmod(before)
+        with subprocess.Popen(["sh", "-c", "ls file; echo; read _; exec cat file"], cwd=f"{mount}/checked", user=1000,
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as reader:
+            while reader.stdout.readline().strip():
+                pass
+            there.chmod(after)
+            with held_up_replace(mount, os.path.join(pg.directory, "checking.log")) as command:
+                reader.stdin.close()
+                wait_for(lambda: "request_wait" in Path(f"/proc/{reader.pid}/wchan").read_text(), 3, "a call", 0.01)
+        check(command.wait(60) == 0, "the command fails")
+        check((reader.returncode == 0) == (after == 0o755), f"with mode {after:o}, cat exits with {reader.returncode}")
+    pg.umount(mount)
+
+
 def without_recovery(pg):
     """A mount with recovery=off can be replaced, and still ends with its process."""
     mount, pid_file = pg.mount_again("plain", options="recovery=off,uring=off"), os.path.join(pg.directory, "plain.pid")
@@ -542,8 +588,9 @@ def run(context):
     step("under_load", under_load, context, pg, limit=context.pick(200, 200, 1200))
     for each in (shared_file, changing_files):
         step(each.__name__, each, context, pg, limit=context.pick(200, 200, 600))
-    for each in (cached_metadata, unread_directory, refused_before_the_pause, without_recovery,
-                 main_process_of_a_service, from_outside_its_pid_namespace):
+    for each in (cached_metadata, unread_directory, refused_before_the_pause, flags_outlast_the_environment,
+                 library_path, current_permissions, without_recovery, main_process_of_a_service,
+                 from_outside_its_pid_namespace):
         step(each.__name__, each, pg, limit=200)
     if context.pick(False, True, True):
         step("degraded_cluster", degraded_cluster, context, limit=200)

@@ -220,6 +220,19 @@ def four_reactors(pg, setup):
     return workloads(pg, setup, "reactors", "uring=off,reactors=4", share=0.3)
 
 
+def snapshot_directory(pg, _):
+    """The kernel may cache nothing of `.snapshots`, but it keeps its node ID."""
+    must([claudefs(), "snapshot", "create", "default@kept", "--cluster", pg.cluster_file])
+    mount = Mount(pg, "snapshots")
+    directory = os.open(mount.path / ".snapshots", os.O_PATH)
+    mount.restart()
+    error = error_of(lambda: os.stat("kept", dir_fd=directory))
+    os.close(directory)
+    mount.unmount()
+    must([claudefs(), "snapshot", "delete", "default@kept", "--yes", "--cluster", pg.cluster_file])
+    check(not error, f"a lookup fails with {error}")
+
+
 def upgrades(pg, setup):
     return workloads(pg, setup, "upgrades", share=1.2, killer_type=UpgradeKiller)
 
@@ -717,7 +730,7 @@ def on_debian_12(*_):
 
 
 NEED_RESEND = (open_state, shared_file, workloads, four_reactors, synchronous_names, consistency, lifecycle,
-               upgrades, just_mounted, stop_signals, after_the_claim, killed_in_outage,
+               snapshot_directory, upgrades, just_mounted, stop_signals, after_the_claim, killed_in_outage,
                after_its_supervisor, during_handover, from_release, short_outage, long_outage, expired_session,
                out_of_memory, group_oom_kill, oversized_cache, crashing_request, repeated_crashes)
 ON_ANY_KERNEL = (with_failover, over_io_uring, without_resend, failed_restarts, group_oom_kill_in_lab, on_debian_12)

@@ -70,17 +70,12 @@ Result<void> parse_numbers(MountFlags& options) {
   if (!options.trace_sample.empty() && !lexical_cast(options.trace_sample, tracing.one_in))
     tracing.one_in = 0;
   TRY(tracing.check());
-  if (options.attribute_seconds.empty()) return {};
-  char* end = nullptr;
-  options.attribute_cache = std::strtod(options.attribute_seconds.c_str(), &end);
-  if (*end == '\0' && options.attribute_cache >= 0 && options.attribute_cache <= 3600) return {};
+  double& seconds = options.attribute_cache;
+  if (options.attribute_seconds.empty() ||
+      (lexical_cast(options.attribute_seconds, seconds) && seconds >= 0 && seconds <= 3600))
+    return {};
   return fail(Errc::invalid_argument,
               fmt::format("-o attr_timeout={}: give seconds from 0 to 3600", options.attribute_seconds));
-}
-
-client::AccessTimes access_times_of(unsigned long flags) {
-  if ((flags & MS_STRICTATIME) != 0) return client::AccessTimes::strict;
-  return (flags & MS_NOATIME) != 0 ? client::AccessTimes::none : client::AccessTimes::relative;
 }
 
 // The options that choose among names. Without `names` or `page_cache`, the volume's policy decides.
@@ -94,6 +89,8 @@ Result<void> parse_choices(const MountSettings& given, MountDaemonOptions& out) 
   out.names = name_sync_of(given.names);
   TRY(check(out.names.has_value(), "names", given.names, "sync or fast"));
   if ((out.mount.flags & (MS_SYNCHRONOUS | MS_DIRSYNC)) != 0) out.names = client::NameSync::sync;
+  if ((out.mount.flags & MS_NOATIME) != 0) out.access_times = client::AccessTimes::none;
+  if ((out.mount.flags & MS_STRICTATIME) != 0) out.access_times = client::AccessTimes::strict;
   out.page_cache = page_cache_named(given.page_cache);
   TRY(check(out.page_cache.has_value(), "page_cache", given.page_cache, "readers, mappings or all"));
   out.session.uring = given.uring == "on" ? Uring::on : given.uring == "off" ? Uring::off : Uring::automatic;
@@ -222,7 +219,6 @@ Result<MountDaemonOptions> daemon_options(MountFlags options) {
   out.session.allow_idmap =
       !options.no_idmap && !out.squash_root && !out.session.speaks_for && options.attribute_cache == 0;
   out.keep_removed = !options.no_trash;
-  out.access_times = access_times_of(out.mount.flags);
   TRY(parse_choices(options, out));
   TRY(add_passthrough(options.passthrough_size, out));
   TRY(add_disk_cache(options, out));
@@ -269,6 +265,10 @@ Result<void> serve(MountDaemonOptions daemon, const std::string& log_file, Daemo
   if (!outcome && daemon.recovery) {  // pending changes matter more than the place of the log
     use_system_log();
     outcome = prepare_process("", daemon.log_level);
+  }
+  if (daemon.recovery && !runtime::CpuPlan::make(runtime::probe_cpu_topology(), daemon.network.pinning)) {
+    log::warn("mount", "the mount's CPUs are gone, so it is no longer pinned");
+    daemon.network.pinning = {};
   }
   const auto write_pid = [&] {
     if (!daemon.pid_file.empty()) (void)write_file(daemon.pid_file, std::to_string(::getpid()));
@@ -358,7 +358,7 @@ Result<MountDaemonOptions> successor_options(const MountFlags& given, const Buff
     std::memset(all.data(), 0xff, sizeof all);
     (void)::sched_setaffinity(0, sizeof all, all.data());
   }
-  TRY(plan());
+  if (!given.recover) TRY(plan());
   return out;
 }
 
@@ -396,7 +396,11 @@ Result<void> run_launched(const MountFlags& given) {
     return fail(Errc::invalid_argument, "--recover and --take-over are for a mount's own supervisor");
   begin_launched();
   Daemonizer background = Daemonizer::foreground();
-  if (given.recover) return succeed(given, {held, nullptr}, background);
+  if (given.recover) {
+    MountFlags own{.source = given.source, .recover = true};  // the environment must not override the records
+    own.daemon.mount.mount_point = given.daemon.mount.mount_point;
+    return succeed(own, {held, nullptr}, background);
+  }
   TRY_ASSIGN(const ReplaceOrder order, wire::decode<ReplaceOrder>(*body));
   ::close(kHeldProgram);
   background = Daemonizer::reporting_to(::fcntl(kHeldLink, F_DUPFD_CLOEXEC, kHeldCount));

@@ -23,16 +23,6 @@ std::vector<char*> c_strings_of(std::vector<std::string>& words) {
   return out;
 }
 
-bool holds_loaded_library(std::string_view directory) {
-  while (directory.ends_with('/')) directory.remove_suffix(1);
-  const auto holds = [](dl_phdr_info* library, std::size_t, void* wanted) -> int {
-    const std::string_view path = library->dlpi_name;
-    return path.starts_with('/') &&
-           path.substr(0, path.rfind('/')) == *static_cast<std::string_view*>(wanted);
-  };
-  return ::dl_iterate_phdr(holds, &directory) != 0;
-}
-
 // A write to this file ends the connection. After the connection has ended, a write does nothing, even if
 // another mount has its number by then.
 int open_abort_file(const std::string& number) {
@@ -109,8 +99,18 @@ sigset_t launch_signals() {
   return out;
 }
 
-// A search path can lead there through a symbolic link, so only the directories in use remain.
-std::vector<std::string> launch_environment(const std::string& mount_point) {
+bool holds_loaded_library(std::string_view directory) {
+  while (directory.ends_with('/')) directory.remove_suffix(1);
+  const auto holds = [](dl_phdr_info* library, std::size_t, void* wanted) -> int {
+    const std::string_view path = library->dlpi_name;
+    return path.starts_with('/') &&
+           path.substr(0, path.rfind('/')) == *static_cast<std::string_view*>(wanted);
+  };
+  return ::dl_iterate_phdr(holds, &directory) != 0;
+}
+
+std::vector<std::string> launch_environment(const std::string& mount_point,
+                                            const std::function<bool(std::string_view)>& keeps) {
   std::vector<std::string> out{"MOUNT_POINT=" + mount_point};
   for (char** each = environ; *each != nullptr; ++each) {
     const std::string_view variable = *each, name = variable.substr(0, variable.find('='));
@@ -121,7 +121,7 @@ std::vector<std::string> launch_environment(const std::string& mount_point) {
     for (const auto part : std::views::split(variable.substr(name.size() + 1), ':')) {
       const std::string_view value(part);
       if (value == mount_point || value.starts_with(mount_point + "/")) continue;
-      if (name != "LD_LIBRARY_PATH" || holds_loaded_library(value)) kept.push_back(value);
+      if (name != "LD_LIBRARY_PATH" || !keeps || keeps(value)) kept.push_back(value);
     }
     if (!kept.empty()) out.push_back(fmt::format("{}={}", name, fmt::join(kept, ":")));
   }

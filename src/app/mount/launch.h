@@ -39,7 +39,10 @@ Result<pid_t> launch(const HeldDescriptors& held, std::vector<std::string> argum
 sigset_t launch_signals();
 
 // This process's environment, without what could lead a new process into the mount while nobody serves it.
-std::vector<std::string> launch_environment(const std::string& mount_point);
+// `keeps` chooses among the directories of LD_LIBRARY_PATH; without it, all stay.
+std::vector<std::string> launch_environment(const std::string& mount_point,
+                                            const std::function<bool(std::string_view)>& keeps = {});
+bool holds_loaded_library(std::string_view directory);
 
 // A supervisor shields itself from the OOM killer. This variable has the adjustment for its children.
 constexpr const char* kOomVariable = "OOM_SCORE_ADJ";

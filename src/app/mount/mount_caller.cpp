@@ -82,11 +82,7 @@ void* run_thread(void* argument) {
 class CallerThread final : public access::fuse::MountCaller {
  public:
   // Nobody joins the thread, because it may wait for an answer of the caller's loop.
-  CallerThread(const access::fuse::MountOptions& mount, std::string device, std::vector<std::string> names)
-      : calls_(std::make_shared<MountCalls>(mount.mount_point, mount.mount_namespace, std::move(device),
-                                            std::move(names))) {
-    start();
-  }
+  explicit CallerThread(std::shared_ptr<MountCalls> calls) : calls_(std::move(calls)) { start(); }
   ~CallerThread() override { calls_->has_ended = true; }
   u32 thread() const override { return calls_->thread; }
   // At a limit on threads, each poll tries again, since the caller relies on the calls.
@@ -115,7 +111,8 @@ class CallerThread final : public access::fuse::MountCaller {
 
 std::unique_ptr<access::fuse::MountCaller> start_walk(const access::fuse::MountOptions& mount,
                                                       std::string device, std::vector<std::string> names) {
-  return std::make_unique<CallerThread>(mount, std::move(device), std::move(names));
+  return std::make_unique<CallerThread>(std::make_shared<MountCalls>(mount.mount_point, mount.mount_namespace,
+                                                                     std::move(device), std::move(names)));
 }
 
 }  // namespace claudefs::app

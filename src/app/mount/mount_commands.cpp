@@ -2,7 +2,6 @@
 
 #include <unistd.h>
 
-#include "app/mount/mount_caller.h"
 #include "app/mount/mount_page_cache.h"
 #include "app/mount/thread_states.h"
 #include "app/mount/unmount_sync.h"
@@ -201,26 +200,26 @@ void answer_survival(const Mount& mount, int connection) {
 }  // namespace
 
 void open_socket(Mount& mount) {
-  Mount* at = &mount;
-  mount.socket = MountSocket::open(mount.reactor.env().executor(), mount.device, [at](AskedMount asked) {
-    const MountQuestion& question = asked.question;
-    const bool unmounts = question.unmount != UnmountRequest::none;
-    if (!is_mounted(*at) ||
-        ((question.hand_over || question.upgrade_from || unmounts) && !asked.may_take_over))
-      return (void)::close(asked.connection);
-    if (question.upgrade_from)
-      answer_upgrade(*at, asked);
-    else if (question.survival)
-      answer_survival(*at, asked.connection);
-    else if (question.hand_over && !unmounts)
-      at->background.spawn(hand_over(*at, std::move(asked)));
-    else if (!at->session)  // a successor that has not reached the cluster yet
-      ::close(asked.connection);
-    else if (unmounts)
-      at->unmount_requests.spawn(accept_unmount(*at, std::move(asked)));
-    else
-      at->background.spawn(answer_user(*at, std::move(asked)));
-  });
+  mount.socket =
+      MountSocket::open(mount.reactor.env().executor(), mount.device, [at = &mount](AskedMount asked) {
+        const MountQuestion& question = asked.question;
+        const bool unmounts = question.unmount != UnmountRequest::none;
+        if (!is_mounted(*at) ||
+            ((question.hand_over || question.upgrade_from || unmounts) && !asked.may_take_over))
+          return (void)::close(asked.connection);
+        if (question.upgrade_from)
+          answer_upgrade(*at, asked);
+        else if (question.survival)
+          answer_survival(*at, asked.connection);
+        else if (question.hand_over && !unmounts)
+          at->background.spawn(hand_over(*at, std::move(asked)));
+        else if (!at->session)  // a successor that has not reached the cluster yet
+          ::close(asked.connection);
+        else if (unmounts)
+          at->unmount_requests.spawn(accept_unmount(*at, std::move(asked)));
+        else
+          at->background.spawn(answer_user(*at, std::move(asked)));
+      });
 }
 
 runtime::Task<void> close_socket(Mount& mount, std::unique_ptr<MountSocket>& socket) {

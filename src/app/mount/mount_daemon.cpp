@@ -14,6 +14,7 @@
 #include "app/mount/mount_paths.h"
 #include "app/mount/mount_successor.h"
 #include "app/mount/thread_states.h"
+#include "app/mount/upgrade.h"
 #include "app/process/process.h"
 #include "app/process/signals.h"
 #include "base/log.h"
@@ -123,24 +124,17 @@ void add_disk_cache(Mount& mount) {
   mount.background.spawn(start_disk_cache(mount));
 }
 
-// The client would skip such an address, and mount the cluster file's cluster under the other one's name.
-runtime::Task<Result<void>> check_source_address(Mount& mount) {
-  const MountDaemonOptions& options = mount.options;
-  if (options.seeds.empty() || std::ranges::count(addresses_of(options.spec), options.seeds.front()) != 0)
-    co_return Result<void>();
-  const ClusterClient source =
-      connect_cluster(mount.reactor.env(), options.spec, std::vector(1, options.seeds.front()), 0s);
-  const Result<void> found = co_await source.router->refresh().result();
-  co_await source.rpc->stop();
-  const bool is_foreign =  // TLS refuses before the handshake names the cluster
-      !found && (found.error().code == Errc::wrong_cluster || found.error().code == Errc::access_denied);
-  co_return is_foreign ? found : Result<void>();
-}
-
 runtime::Task<void> start_client(Mount& mount) {
-  Result<void> started = co_await check_source_address(mount).result();
-  if (started) started = co_await mount.client->start().result();
-  mount.started.set(std::move(started));
+  MountDaemonOptions source = mount.options;
+  source.seeds.resize(1);
+  // The client would skip another cluster's address, and mount the cluster file's cluster under that name.
+  if (std::ranges::count(addresses_of(source.spec), source.seeds.front()) == 0) {
+    const Result<void> found = co_await ask_shards(mount.reactor.env(), source, {}, {}).result();
+    const Errc code =
+        found ? Errc::ok : found.error().code;  // TLS refuses before the handshake names the cluster
+    if (code == Errc::wrong_cluster || code == Errc::access_denied) co_return (void) mount.started.set(found);
+  }
+  mount.started.set(co_await mount.client->start().result());
 }
 
 // Each step of the start has its own time limit; the user's limit is for all steps together.
@@ -196,11 +190,11 @@ runtime::Task<void> poll_recovery(Mount& mount) {
   for (;;) {
     mount.recovery->poll(mount.session->stats(), mount.options.failover.has_value());
     obey_earlier_stop(mount);
-    if (mount.recovery->is_settled())
+    if (mount.recovery->life().is_settled())
       save_options(mount);  // not earlier: a failed upgrade must leave the old ones
     else if (mount.client->files().is_recovering() && mount.client->files().is_refused())
       mount.recovery->note_refusal();
-    co_await mount.reactor.env().executor().sleep(mount.recovery->is_settled() ? 1s : 10ms);
+    co_await mount.reactor.env().executor().sleep(mount.recovery->life().is_settled() ? 1s : 10ms);
   }
 }
 
@@ -315,7 +309,7 @@ Result<void> attach(Mount& mount) {
 // No successor could continue before the kernel's first request is answered.
 runtime::Task<void> announce(Mount& mount, Result<void>* outcome) {
   runtime::Env& env = mount.reactor.env();
-  while (!mount.session->stats().is_initialised || !mount.recovery->is_settled())
+  while (!mount.session->stats().is_initialised || !mount.recovery->life().is_settled())
     co_await env.executor().sleep(mount.options.recovery ? 10ms : 1ms);
   // A command that follows `mount` at once must reach this process.
   for (const runtime::Instant end = env.now() + 3s;
@@ -364,7 +358,7 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   // If the device failed, the kernel still has the mount, and no process would answer its requests.
   if (!served) (void)co_await detach(mount).result();
   mount.device.clear();
-  if (!mount.recovery->is_settled()) mount.recovery->life().enter(MountPhase::serving);  // no way back
+  if (!mount.recovery->life().is_settled()) mount.recovery->life().enter(MountPhase::serving);  // no way back
   mount.recovery->abort_connection();  // nobody answers any more, so a notice could wait for ever
   co_return served ? announced : served;
 }

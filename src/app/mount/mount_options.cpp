@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <charconv>
 #include <filesystem>
-#include <iterator>
 #include <ranges>
 
 #include <fmt/ranges.h>
@@ -133,8 +132,7 @@ std::map<std::string_view, TextOption> texts_of(MountSettings& settings) {
 }
 
 bool is_for_others(std::string_view name) {
-  return name.starts_with("x-") || name.starts_with("X-") ||
-         std::ranges::find(kWithoutEffect, name) != std::end(kWithoutEffect);
+  return name.starts_with("x-") || name.starts_with("X-") || std::ranges::count(kWithoutEffect, name) != 0;
 }
 
 bool is_for_security(std::string_view name) {

@@ -58,13 +58,14 @@ Result<std::shared_ptr<MountRecovery>> MountRecovery::succeed(const HeldDescript
   note_faults_in(&life.fault);
   // No earlier error may end the connection, since the supervisor will try again.
   if (held[kHeldLink] >= 0) {
-    TRY_ASSIGN(out->supervisor_, SupervisorLink::start(held, life.supervisor, mount_point, supervisor));
+    TRY_ASSIGN(out->supervisor_,
+               SupervisorLink::start(held, life.supervisor, launch_environment(mount_point), supervisor));
     ::dup2(STDOUT_FILENO, held[kHeldLink]);  // only the link's thread may hold it
   }
   out->held_ = held;
   out->held_[kHeldLink] = -1;
   out->mount_point_ = mount_point;
-  if (!out->supervisor_) TRY(out->start_supervisor());
+  if (!out->supervisor_) TRY(out->start_supervisor(false));
   if (out->has_given_up()) out->abort_connection();
   for (unsigned site = 0; site < MountMemory::kSites; ++site)
     out->has_pending_changes_ |= client::has_pending_changes(*out->records(site));
@@ -93,12 +94,15 @@ bool MountRecovery::save_options(Buffer options) {
 }
 
 // With this process's executable. The new one first, so that there is always one.
-Result<void> MountRecovery::start_supervisor() {
+Result<void> MountRecovery::start_supervisor(bool has_libraries) {
   if (held_[kHeldMemory] < 0) return fail(Errc::no_space, why_off_);
   // The file itself, because an upgrade may replace the one at its path.
   ::close(std::exchange(held_[kHeldProgram], ::open("/proc/self/exe", O_PATH | O_CLOEXEC)));
   const u32 number = ++life().last_supervisor;
-  TRY_ASSIGN(std::unique_ptr<SupervisorLink> started, SupervisorLink::start(held_, number, mount_point_));
+  // A search path can lead into the mount through a link. Once all libraries are open, only those in use
+  // stay.
+  const auto keeps = has_libraries ? holds_loaded_library : nullptr;
+  TRY_ASSIGN(auto started, SupervisorLink::start(held_, number, launch_environment(mount_point_, keeps)));
   life().server = ::getpid();
   life().supervisor = number;
   supervisor_ = std::move(started);
@@ -192,7 +196,7 @@ void MountRecovery::poll(const access::fuse::SessionStats& session, bool has_fai
   const runtime::Duration lived = std::chrono::steady_clock::now() - began_;
   if (lived >= kHealthyAfter) life().crashes = 0;
   if (lived >= kHealthyAfter) note_progress();
-  if (is_settled() || session.is_recovering) return;
+  if (life().is_settled() || session.is_recovering) return;
   if (pause_ == 0ns) {
     pause_ = lived;
     if (last_signal_ != 0)

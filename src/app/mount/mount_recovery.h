@@ -60,14 +60,13 @@ class MountRecovery {
   // mount.
   void note_refusal();
 
-  // Call it often while `is_settled()` is false, and then once a second.
+  // Call it often while the mount has not settled, and then once a second.
   void poll(const access::fuse::SessionStats& session, bool has_failover);
-  bool is_settled() const { return life().is_settled(); }
   Status status(const access::fuse::SessionStats& session, bool has_failover);
   bool can_oom_kill_supervisor() const;  // together with this process; it reads a few files
 
  private:
-  Result<void> start_supervisor();
+  Result<void> start_supervisor(bool has_libraries = true);
   bool has_given_up() const { return life().failed_restarts >= MountLife::kMaxFailedRestarts; }
 
   MountMemory memory_;

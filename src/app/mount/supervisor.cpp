@@ -127,7 +127,8 @@ int run_supervisor(u32 number) {
 }
 
 Result<std::unique_ptr<SupervisorLink>> SupervisorLink::start(HeldDescriptors held, u32 number,
-                                                              const std::string& mount_point, pid_t pid) {
+                                                              std::vector<std::string> environment,
+                                                              pid_t pid) {
   int ends[2];
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) return fail_errno(errno, "socketpair");
   auto out = std::make_unique<SupervisorLink>();
@@ -135,8 +136,8 @@ Result<std::unique_ptr<SupervisorLink>> SupervisorLink::start(HeldDescriptors he
   out->orders_ = ends[0];
   std::promise<Result<void>> started;
   std::future<Result<void>> outcome = started.get_future();
-  out->thread_ = std::thread(&SupervisorLink::watch, out.get(), held, ends[1], number,
-                             launch_environment(mount_point), std::move(started));
+  out->thread_ = std::thread(&SupervisorLink::watch, out.get(), held, ends[1], number, std::move(environment),
+                             std::move(started));
   const Result<void> runs = outcome.get();
   ::close(ends[1]);
   if (!runs) return fail(runs.error());

@@ -26,7 +26,7 @@ class SupervisorLink {
   // It duplicates the descriptors. With a link among them, it adopts the supervisor at the other end, whose
   // `pid` may be unknown. Otherwise it starts one.
   static Result<std::unique_ptr<SupervisorLink>> start(HeldDescriptors held, u32 number,
-                                                       const std::string& mount_point, pid_t pid = 0);
+                                                       std::vector<std::string> environment, pid_t pid = 0);
   ~SupervisorLink();  // ends the supervisor, and leaves the connection alone
 
   pid_t pid() const { return pid_; }

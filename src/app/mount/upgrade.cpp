@@ -51,30 +51,20 @@ Result<HandoverAnswer> accepted(const Buffer& body) {
   return answer;
 }
 
-void start_new_process(int command, const std::string& mount_point,
-                       const std::vector<std::string>& environment) {
+bool is_library_path(const std::string& variable) { return variable.starts_with("LD_LIBRARY_PATH="); }
+
+void start_new_process(int command, const std::string& mount_point, std::vector<std::string> environment) {
   HeldDescriptors held;
   held[kHeldLink] = held[kHeldStandardError] = command;  // the dynamic linker may have something to say
-  if (!receive_message(command, &held[kHeldProgram])) return;
+  const Result<Buffer> libraries = receive_message(command, &held[kHeldProgram]);
+  if (!libraries) return;
+  if (!libraries->empty()) {
+    std::erase_if(environment, is_library_path);
+    environment.emplace_back(libraries->text());
+  }
   const Result<pid_t> started = launch(held, {"claudefs", "mount", "--take-over", mount_point}, environment);
   if (!started) (void)::send(command, started.error().text.data(), started.error().text.size(), MSG_NOSIGNAL);
   ::close(held[kHeldProgram]);
-}
-
-// The query has no effect. It bears the session, because the rights of a new certificate may not cover that.
-runtime::Task<Result<void>> ask_shards(runtime::Env& env, MountDaemonOptions options, SessionId session,
-                                       std::set<ShardId> shards) {
-  const ClusterClient cluster = connect_cluster(env, options.spec, options.seeds, std::chrono::seconds(5));
-  Result<void> outcome = co_await cluster.router->refresh().result();
-  for (auto shard = shards.begin(); outcome && shard != shards.end(); ++shard) {
-    const meta::GetAttributes query(InodeId::make({}, *shard, 0));
-    const auto reply =
-        co_await cluster.router->call_for_leases(*shard, query.kKind, {session, 0, 0}, wire::encode(query))
-            .result();
-    if (!reply) outcome = fail(reply.error());
-  }
-  co_await cluster.rpc->stop();
-  co_return outcome ? outcome : fail(explained(outcome.error(), options.cluster_file));
 }
 
 }  // namespace
@@ -94,15 +84,20 @@ Result<int> request_upgrade(const access::fuse::Mounted& mounted, const std::str
       ask_mount(mounted, {.quota = {.asked = true}, .survival = true, .upgrade_from = root_directory_id()}));
   int upgrades = -1;  // none comes from a mount of an older release or of another container
   TRY(receive_from_old_process(connection, timeout_seconds, &upgrades));
+  const auto environment = launch_environment(mount_point, [&](std::string_view directory) {
+    return directory.starts_with('/') && !leads_into(mount_point, std::string(directory));
+  });
+  const auto libraries = std::ranges::find_if(environment, is_library_path);
   int ends[2];
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) return fail_errno(errno, "socketpair");
   // Both are in the socket before the supervisor gets it, so that it never waits for this process.
-  TRY(send_message(ends[0], {}, program));
+  TRY(send_message(ends[0], libraries == environment.end() ? Buffer() : Buffer::copy_of(as_bytes(*libraries)),
+                   program));
   TRY(send_message(ends[0], options));
   if (upgrades >= 0)
     TRY(send_message(upgrades, {}, ends[1]));
   else
-    start_new_process(ends[1], mount_point, launch_environment(mount_point));
+    start_new_process(ends[1], mount_point, environment);
   for (const int descriptor : {program, connection, upgrades, ends[1]}) ::close(descriptor);
   return ends[0];
 }
@@ -112,6 +107,22 @@ void accept_upgrade(const HeldDescriptors& held, const std::string& mount_point,
   int command = -1;
   if (receive_message(held[kHeldUpgradesIn], &command)) start_new_process(command, mount_point, environment);
   ::close(command);
+}
+
+// The query has no effect. It bears the session, because the rights of a new certificate may not cover that.
+runtime::Task<Result<void>> ask_shards(runtime::Env& env, MountDaemonOptions options, SessionId session,
+                                       std::set<ShardId> shards) {
+  const ClusterClient cluster = connect_cluster(env, options.spec, options.seeds, std::chrono::seconds(5));
+  Result<void> outcome = co_await cluster.router->refresh().result();
+  for (auto shard = shards.begin(); outcome && shard != shards.end(); ++shard) {
+    const meta::GetAttributes query(InodeId::make({}, *shard, 0));
+    const auto reply =
+        co_await cluster.router->call_for_leases(*shard, query.kKind, {session, 0, 0}, wire::encode(query))
+            .result();
+    if (!reply) outcome = fail(reply.error());
+  }
+  co_await cluster.rpc->stop();
+  co_return outcome;
 }
 
 Result<void> try_cluster(const MountDaemonOptions& options, SessionId session, std::set<ShardId> shards) {

@@ -38,6 +38,9 @@ using OptionsFromSaved = std::function<Result<MountDaemonOptions>(const Buffer&)
 // The new process. It first tries the cluster with its options. The mount has paused when this returns.
 Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted, unsigned timeout_seconds,
                                  const OptionsFromSaved& options_from);
+// Gets the map from the seeds, and asks these shards. The second also asks shard 0, and blocks.
+runtime::Task<Result<void>> ask_shards(runtime::Env& env, MountDaemonOptions options, SessionId session,
+                                       std::set<ShardId> shards);
 Result<void> try_cluster(const MountDaemonOptions& options, SessionId session, std::set<ShardId> shards);
 // older_releases.cpp: if the answer has come with /dev/fuse.
 Result<TakenMount> take_older_mount(int connection, const Buffer& answer, int device,

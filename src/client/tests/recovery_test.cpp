@@ -164,5 +164,39 @@ TEST_F(SlowReplayTest, a_recalled_file_is_replayed_first_and_only_once) {
   EXPECT_EQ(read(b, there), "changed");
 }
 
+// A client that crashes loses only a suffix of its changes, also if that happens during a replay.
+TEST_F(RecoveryTest, a_recalled_file_does_not_overtake_the_queue) {
+  cluster.raise_level();
+  Options options = with_records();
+  options.names = NameSync::fast;
+  SharedCluster::Client& dead = cluster.add_client("dead", options);
+  const Opened journal = create(dead, "journal");
+  for (int i = 0; i < 20; ++i) create(dead, "earlier-" + std::to_string(i));
+  ASSERT_TRUE(cluster.run(dead, dead.fs->sync_all()));
+  cluster.world.isolate("dead");
+  const Opened closed = create(dead, "closed");
+  ASSERT_TRUE(write(dead, closed.handle, 0, std::string(256_KiB, 'x')));
+  ASSERT_TRUE(cluster.run(dead, dead.fs->flush(closed.handle)));
+  ASSERT_TRUE(cluster.run(dead, dead.fs->release(closed.handle)));
+  for (int i = 0; i < 300; ++i) create(dead, "queued-" + std::to_string(i));
+  const Opened last = create(dead, "last");
+  ASSERT_TRUE(write(dead, last.handle, 0, std::string(256_KiB, 'y')));
+  ASSERT_TRUE(cluster.run(dead, dead.fs->flush(last.handle)));
+  ASSERT_TRUE(cluster.run(dead, dead.fs->release(last.handle)));
+  ASSERT_TRUE(write(dead, journal.handle, 0, "done"));
+  dead.fs->commit_records();
+  memory = std::make_shared<std::vector<std::byte>>(*memory);
+
+  SharedCluster::Client& next = cluster.add_client("next", with_records());
+  next.chunks->delay = 1s;
+  runtime::Scope scope(next.node.executor());
+  scope.spawn(next.fs->recover());
+  ASSERT_EQ(cluster.run(b, b.fs->get_attributes(journal.inode.id))->size, 4u);
+  cluster.world.isolate("next");
+  const Result<Inode> found = cluster.run(b, b.fs->lookup(meta::kRootInode, "last"));
+  ASSERT_TRUE(found) << found.error().to_string();
+  EXPECT_EQ(found->size, 256_KiB);
+}
+
 }  // namespace
 }  // namespace claudefs::client::testing

@@ -13,18 +13,14 @@ constexpr runtime::Duration kAnsweredWithin = 5s;
 constexpr runtime::Duration kDrainPoll = 1ms, kStuckAfter = 100ms;
 }  // namespace
 
-void Session::pass_on(Pending& pending) {
-  CFS_CHECK(!pending.packet.empty());
-  pending.answered = true;
-  passed_on_.push_back(pending.packet);
-}
-
 // These may wait for hours. The other process begins them anew, and what was locked meanwhile stays locked.
 void Session::pass_on_lock_waits() {
   for (const auto& [unique, wait] : context_.lock_waits) {
     Pending& pending = *pending_.at(unique);
     if (pending.answered) continue;
-    pass_on(pending);
+    CFS_CHECK(!pending.packet.empty());
+    pending.answered = true;
+    passed_on_.push_back(pending.packet);
     wait->cancel();
   }
 }
@@ -83,8 +79,6 @@ Task<Result<void>> Session::hand_over() {
     co_return fail(Errc::unsupported,
                    "requests come over io_uring, which belongs to this process: unmount, and mount "
                    "again");
-  if (is_recovering_)
-    co_return fail(Errc::busy, "the mount is recovering from the death of its process: try again");
   if (context_.passthrough && !co_await context_.passthrough->cache().pause(env_.now() + kAnsweredWithin)) {
     context_.passthrough->cache().resume();
     co_return fail(Errc::busy, "a copy to the passthrough cache has not stopped within 5 s: try again");

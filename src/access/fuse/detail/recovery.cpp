@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "client/record_store.h"
+#include "meta/bulk_recall.h"
 #include "meta/lease_operations.h"
 #include "wire/codec.h"
 
@@ -120,23 +121,25 @@ Task<void> Session::recover() {
     if (const auto saved = saved_in<SavedSuspect>(found);
         context_.options.isolate_for != runtime::Duration(0))
       suspects_[saved.call] = {saved.crashes, std::move(found.record)};
+  for (const KernelState::Known& known : state.known)
+    (meta::may_be_directory(known.inode) ? inherited_directories_ : inherited_files_).insert(known.inode);
+  inherited_directories_.insert(context_.fs.volume().root);
   if (!state.init.empty()) {  // else the kernel resends it
     context_.options.allow_idmap = kernel.allows_idmap;
     take_over(state);
   }
-  for (const KernelState::Known& known : state.known) inherited_.push_back(known.inode);
   co_await context_.fs.recover();
   is_recovering_ = false;
   recovered_.set();
 }
 
 // An inode that the kernel does not know may be in a reply whose caller has not run yet.
-Task<void> Session::invalidate_all_attributes() {
+Task<void> Session::invalidate_inherited(std::set<InodeId>* inodes) {
   const runtime::Instant expired = env_.now() + meta::kLeaseTrusted;
-  std::vector<InodeId> inodes = std::exchange(inherited_, {}), unknown;
-  inodes.push_back(context_.fs.volume().root);
-  for (std::size_t i = 0; i < inodes.size() && env_.now() < expired && !ended_; ++i) {
-    if (!co_await kernel_drops_attributes(inodes[i])) unknown.push_back(inodes[i]);
+  std::vector<InodeId> unknown;
+  for (std::size_t i = 0; !inodes->empty() && env_.now() < expired && !ended_; ++i) {
+    const InodeId inode = inodes->extract(inodes->begin()).value();
+    if (!co_await kernel_drops_attributes(inode)) unknown.push_back(inode);
     if (i % kNoticesPerTurn == kNoticesPerTurn - 1) co_await env_.executor().yield();
   }
   scope_.spawn(forget_unknown(std::move(unknown)));

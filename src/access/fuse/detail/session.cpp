@@ -10,6 +10,8 @@
 #include "access/fuse/detail/spread_device.h"
 #include "base/log.h"
 #include "base/mutant.h"
+#include "client/snapshot_inode.h"
+#include "meta/bulk_recall.h"
 #include "runtime/patient_device.h"
 
 namespace claudefs::access::fuse {
@@ -235,7 +237,15 @@ Task<void> Session::serve(Request request, Buffer packet) {
   const client::CallId call = request.call();
   if (request.is_resent()) (void)context_.fs.earlier_call(call);  // which keeps its result
   pending.is_parked = true;
-  if (is_recovering_) co_await recovered_.wait();
+  // The reply brings current attributes, unless an invalidation makes Linux ignore it.
+  const bool asks_attributes = request.opcode() == FUSE_GETATTR && !client::is_in_snapshot(request.node());
+  if (asks_attributes) inherited_directories_.erase(request.node());
+  if (is_recovering_) {
+    co_await recovered_.wait();
+    KernelInode* const known = asks_attributes ? kernel_.find(request.node()) : nullptr;
+    if (known != nullptr && (known->voidings != 0 || !meta::may_be_directory(request.node())))
+      known->permissions.doubt();
+  }
   context_.rollbacks.begin(request);
   std::shared_ptr<runtime::Event> answered;
   std::optional<client::EarlierCall> earlier;

@@ -42,7 +42,9 @@ class Session final : public FuseSession, public Notifier, public client::LoanUs
   Task<void> invalidate_name(InodeId parent, std::string name) override;
   void revalidate_names(RevokedNamesPtr names) override;
   Task<void> catch_up() override;
-  Task<void> invalidate_all_attributes() override;  // recovery.cpp
+  Task<void> invalidate_all_attributes() override { return invalidate_inherited(&inherited_files_); }
+  Task<void> invalidate_directories() override { return invalidate_inherited(&inherited_directories_); }
+  Task<void> invalidate_inherited(std::set<InodeId>* inodes);  // recovery.cpp
 
   // loans.cpp
   bool allows_loans() const override;
@@ -74,7 +76,6 @@ class Session final : public FuseSession, public Notifier, public client::LoanUs
   void start_spreading();
   void lend_after(const Request& request, const Reply& reply);
   void report_operation(const Request& request, std::optional<client::OperationSample> sample);
-  void pass_on(Pending& pending);
   void pass_on_lock_waits();
   Task<bool> drain(runtime::PausableDevice* device);  // false: it has timed out
   Task<bool> wait_for_readers(runtime::Instant deadline);
@@ -143,7 +144,8 @@ class Session final : public FuseSession, public Notifier, public client::LoanUs
   client::Record kernel_record_;
   bool is_recovering_ = false;
   runtime::Event recovered_{env_.executor()};
-  std::vector<InodeId> inherited_;  // whose attributes a dead process may have given to the kernel
+  std::set<InodeId> inherited_files_,
+      inherited_directories_;  // whose attributes a dead process may have given to the kernel
   struct Suspect {
     u32 crashes = 0;  // if it crashes this process too
     client::Record record;

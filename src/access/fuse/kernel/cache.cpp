@@ -105,6 +105,8 @@ void KernelCache::add_lookups(InodeId inode, u64 count) {
   if (is_new) known.attributes_until = env_.now() + meta::kLeaseTrusted;
   if (count == 0 || std::exchange(known.lookups, known.lookups + count) != 0) return;
   ++known_inodes_;
+  // This pins and records its ID, also if the reply lets the kernel cache no attributes.
+  if (client::is_in_snapshot(inode)) (void)client_.cover_attributes(inode);
   if (options_.records) known.record = options_.records->put(client::RecordKind::known_inode, inode.value);
 }
 

@@ -54,7 +54,6 @@ void KernelCache::load(client::RecordStore& records, KernelState& state) {
 }
 
 void KernelCache::take_over(const KernelState& state) {
-  if (state.known.empty()) return;
   names_.inherit();
   row(fs_.volume().root).attributes_until = env_.now() + meta::kLeaseTrusted;
   std::map<InodeId, const KernelState::WrittenFile*> written;

@@ -19,6 +19,7 @@ class Notifier {
   virtual void invalidate_attributes(InodeId inode) = 0;
   // The same for all that a dead process has given to the kernel.
   virtual runtime::Task<void> invalidate_all_attributes() { co_return; }
+  virtual runtime::Task<void> invalidate_directories() { co_return; }  // those that the first has left out
   // A `length` of 0 means up to the end. It waits for locked pages, and writes dirty ones back.
   virtual runtime::Task<void> invalidate_pages(InodeId inode, u64 offset, u64 length) = 0;
   // Raises the file's size if it is smaller, and changes no page. It may wait for the last one.

@@ -64,7 +64,13 @@ Task<void> KernelCache::prepare_split(InodeId fragment) {
                            part != fragments_.end() ? part->second.directory : names_.directory_of(fragment));
 }
 
-Task<void> KernelCache::revoke_inherited_names() { return names_.wait_for_inherited(); }
+// Linux ignores the reply to a GETATTR that an invalidation has overtaken, and checks permissions against the
+// mode that it had before. So directories come last, when the calls that waited for the restart have been
+// read.
+Task<void> KernelCache::revoke_inherited_names() {
+  co_await names_.wait_for_inherited();
+  co_await notifier_.invalidate_directories();
+}
 
 void KernelCache::on_lease_end(InodeId inode) {
   invalidate_attributes(inode);

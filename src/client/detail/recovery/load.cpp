@@ -11,6 +11,7 @@ namespace {
 
 PendingChange pending_change_of(SavedStep saved, std::vector<Buffer> chunks) {
   PendingChange out{saved.shard, std::move(saved.step), std::move(saved.inodes), std::move(saved.basis)};
+  out.is_unordered = saved.is_unordered;
   if (saved.has_chunks) out.chunks = std::make_shared<const std::vector<Buffer>>(std::move(chunks));
   return out;
 }

@@ -46,9 +46,10 @@ struct SavedStep {  // its chunks are the record's data
   meta::Step step;
   std::vector<InodeId> inodes;
   StepBasis basis;
-  bool has_chunks = false;
+  bool has_chunks = false, is_unordered = false;
   static auto fields(auto& self) {
-    return field_list(self.number, self.shard, self.step, self.inodes, self.basis, self.has_chunks);
+    return field_list(self.number, self.shard, self.step, self.inodes, self.basis, self.has_chunks,
+                      self.is_unordered);
   }
 };
 

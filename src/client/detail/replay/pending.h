@@ -75,7 +75,8 @@ struct PendingChange {
   StepBasis basis;
   std::shared_ptr<const std::vector<Buffer>> chunks;  // of a commit, unless it refers to another file's
   InDoubt in_doubt;
-  u64 record = 0;  // in a ReplayLog: the number of its record; 0: it has none yet
+  u64 record = 0;             // in a ReplayLog: the number of its record; 0: it has none yet
+  bool is_unordered = false;  // from a buffer without a place in the queue: it need only follow the queue
   u16 kind() const { return basis.request_kind != 0 ? basis.request_kind : step.kind; }
   const Buffer& body() const { return basis.request_kind != 0 ? basis.request : step.body; }
 };

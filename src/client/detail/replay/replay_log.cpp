@@ -89,7 +89,9 @@ void ReplayLog::add(Pending pending, const std::set<InDoubt>& applied) {
     else
       changes_.push_back(std::move(change));
   }
+  const std::size_t queued = changes_.size();
   while (!pending.buffers.empty()) add_buffer_of(pending.buffers.begin()->first);
+  for (std::size_t i = queued; i < changes_.size(); ++i) changes_[i].is_unordered = true;
 }
 
 void ReplayLog::add_buffer(InodeId file, PendingBuffer buffer, bool request_applied) {
@@ -204,26 +206,18 @@ bool ReplayLog::has_change_of(InodeId inode) const {
   });
 }
 
-std::size_t ReplayLog::bring_forward(std::set<InodeId> files, Recorder& recorder) {
+std::size_t ReplayLog::bring_forward(const std::set<InodeId>& files, Recorder& recorder) {
   if (files.empty()) return 0;
-  std::vector<PendingChange> first;
-  bool has_moved = false;
-  for (PendingChange& change : std::exchange(changes_, {})) {
-    if (change.kind() == meta::CommitWrite::kKind && change.inodes.size() == 1 &&
-        files.contains(change.inodes.front())) {
-      has_moved |= !changes_.empty();
-      first.push_back(std::move(change));
-      continue;
-    }
-    for (const InodeId inode : change.inodes) files.erase(inode);
-    changes_.push_back(std::move(change));
+  const auto is_wanted = [&](const PendingChange& change) { return files.contains(change.inodes.front()); };
+  const std::ranges::subrange free(changes_.begin(),
+                                   std::ranges::find(changes_, false, &PendingChange::is_unordered));
+  if (!std::ranges::is_partitioned(free, is_wanted)) {
+    // The numbers of the records give the order, so record() must give these new ones.
+    for (PendingChange& change : free)
+      if (is_wanted(change)) recorder.erase(RecordKind::replay_step, std::exchange(change.record, 0));
+    std::ranges::stable_partition(free, is_wanted);
   }
-  // The numbers of the records give the order, so record() must give these new ones.
-  if (has_moved)
-    for (PendingChange& change : first)
-      recorder.erase(RecordKind::replay_step, std::exchange(change.record, 0));
-  changes_.insert(changes_.begin(), std::move_iterator(first.begin()), std::move_iterator(first.end()));
-  return first.size();
+  return static_cast<std::size_t>(std::ranges::count_if(free, is_wanted));
 }
 
 void ReplayLog::pop_applied(std::size_t count) {
@@ -256,8 +250,13 @@ void ReplayLog::pop_conflict() {
 void ReplayLog::record(Recorder& recorder, u64 keep_from) {
   const auto put = [&](PendingChange& change, u64 number) {
     change.record = number;
-    const SavedStep step{number,        change.shard, change.step,
-                         change.inodes, change.basis, change.chunks != nullptr};
+    const SavedStep step{number,
+                         change.shard,
+                         change.step,
+                         change.inodes,
+                         change.basis,
+                         change.chunks != nullptr,
+                         change.is_unordered};
     recorder.set(RecordKind::replay_step, number,
                  put_step(recorder.store(), RecordKind::replay_step, step, change.chunks.get()));
   };

@@ -29,9 +29,8 @@ class ReplayLog {
   // For each of the first `count` changes, what must hold when its turn comes.
   std::vector<std::vector<Precondition>> preconditions(std::size_t count) const;
   bool has_change_of(InodeId inode) const;
-  // Moves to the front those commits of these files that no other change of theirs precedes, and returns
-  // their number. Changes of names keep their order, and none overtakes a commit.
-  std::size_t bring_forward(std::set<InodeId> files, Recorder& recorder);
+  // Once the queue has been replayed, moves the commits of these files to the front. Returns their number.
+  std::size_t bring_forward(const std::set<InodeId>& files, Recorder& recorder);
   void pop_applied(std::size_t count);
   void pop_conflict();
   // Halves the first change if it has records of a shared file, of which only some may conflict.

@@ -199,6 +199,7 @@ Task<Result<void>> Replayer::replay_all() {
                                        has_leases() ? kLeasedBatchBytes : kReplayBatchBytes);
     for (std::size_t i = 0; i < count; ++i)
       if (goes_alone(log.changes()[i])) count = std::max<std::size_t>(i, 1);
+    const std::size_t planned = count;
     Result<void> done = fail(Errc::stale, "another client changed or locked what it depends on");
     if (count != 0)
       done = co_await (log.changes().front().basis.request_kind != 0 ? send_request() : send_batch(&count))
@@ -211,7 +212,7 @@ Task<Result<void>> Replayer::replay_all() {
       CFS_PROBE(client_changes_replayed, "changes of an expired session are applied under the next one");
       log.pop_applied(count);
       run_->replayed += count;
-      max = std::min(2 * max, kReplayBatchMax);
+      max = count < planned ? count : std::min(2 * max, kReplayBatchMax);  // the rest was stored in vain
     } else if (count > 1) {
       max = count / 2;  // to find the change that conflicts
     } else if (count == 1 && code == Errc::stale && co_await is_front_purged()) {

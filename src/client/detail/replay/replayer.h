@@ -45,7 +45,7 @@ class Replayer {
   // Other requests wait until the replay is over. If one is under way, it goes on under the new session.
   void start(Expired expired);
   void start(Inherited inherited);
-  // Returns when no change of a dead process concerns the inode any more. Its commits go first.
+  // Returns when no change of a dead process concerns the inode any more. Its buffer goes before others.
   Task<void> hurry(InodeId inode);
   bool is_running() const { return run_ != nullptr; }
   void record();  // before a commit
