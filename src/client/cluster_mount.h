@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "client/file_system.h"
-#include "client/handover.h"
 #include "cluster/links.h"
 #include "net/rpc.h"
 
@@ -24,7 +23,6 @@ class ClusterMount {
     cluster::RouterOptions routing;
     // How long an operation waits for a cluster that does not answer, once the client has started.
     runtime::Duration patience{60'000'000'000};
-    std::optional<Handover> goes_on = {};         // start() goes on with this session instead of opening one
     net::Birth session_birth = net::Birth::none;  // of the cluster that opened it
   };
   ClusterMount(runtime::Env& env, Settings settings);
@@ -47,6 +45,7 @@ class ClusterMount {
   const net::Client& rpc() const { return *rpc_; }  // after start()
   net::Client& rpc() { return *rpc_; }
   cluster::Router& router() { return *router_; }  // after start()
+  SessionId session() const { return session_; }  // the current one
   // After start(). Null with fewer than three reactors.
   const std::shared_ptr<cluster::Links>& links() const { return links_; }
   net::Stats rpc_stats() const;                                  // of all reactors
@@ -63,6 +62,7 @@ class ClusterMount {
   std::unique_ptr<net::Client> rpc_;
   std::unique_ptr<cluster::Router> router_;
   std::shared_ptr<cluster::Links> links_;
+  SessionId session_{};
   std::shared_ptr<data::ChunkIo> chunks_;
   std::unique_ptr<FileSystem> files_;
 };

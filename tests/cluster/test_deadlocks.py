@@ -88,19 +88,19 @@ def dies(pg, name, number, uring, is_replaced):
             writer.kill()
 
 
-def with_a_stopped_watchdog(pg):
+def with_a_stopped_supervisor(pg):
     mount = pg.mount_again("watched", options="uring=off")
     for verb in (["mount", "--replace"], ["umount"]):
         os.mkdir(os.path.join(mount, verb[0]))  # fails if the connection was aborted
         pid = living(os.path.join(pg.directory, "watched.pid"))
-        watchdog = int(must(["pgrep", "--parent", str(pid), "--full", "fuse-watchdog"]).out)
-        os.kill(watchdog, signal.SIGSTOP)
+        supervisor = int(must(["pgrep", "--parent", str(pid), "--full", "fuse-watchdog"]).out)
+        os.kill(supervisor, signal.SIGSTOP)
         try:
             must([claudefs(), *verb, mount], 30)
-            wait_for(lambda: state_of(watchdog) != "T", 10, "the end of the watchdog", 0.02)
+            wait_for(lambda: state_of(supervisor) != "T", 10, "the end of the supervisor", 0.02)
         finally:
             with contextlib.suppress(ProcessLookupError):
-                os.kill(watchdog, signal.SIGCONT)
+                os.kill(supervisor, signal.SIGCONT)
 
 
 def run(context):
@@ -108,7 +108,7 @@ def run(context):
         raise Skip("needs root, to clear up after a failure")
     pg = Playground(context.work, nodes=1).up()
     context.steps.run("cluster_away", while_the_cluster_is_away, pg, limit=90)
-    context.steps.run("stopped_watchdog", with_a_stopped_watchdog, pg, limit=90)
+    context.steps.run("stopped_supervisor", with_a_stopped_supervisor, pg, limit=90)
     # Over io_uring, a failure leaves processes that only a reboot ends. So run --full with in-guest.
     uring = context.pick("off", "off", "auto")
     cases = (("killed", signal.SIGKILL, uring, False), ("crashes", signal.SIGABRT, uring, False),

@@ -6,7 +6,6 @@
 
 #include "app/mount/client_metrics.h"
 #include "app/mount/mount_budgets.h"
-#include "app/mount/mount_commands.h"
 #include "app/mount/mount_page_cache.h"
 #include "app/mount/unmount_sync.h"
 #include "app/process/process.h"
@@ -34,15 +33,24 @@ Result<net::Credentials> issue_for_page(const MountDaemonOptions& options) {
       .issue_for_hosts({address.substr(0, address.rfind(':')), host_name(), "localhost"});
 }
 
-// With --failover, the current client may be that of the second site.
-bool is_at_first_site(const Mount& mount) {
-  return mount.client->files().options().records == mount.recovery->records(0);
-}
-
-void save_settings(Mount& mount, SavedMount saved) {
-  mount.recovery->save(std::move(saved));
-  mount.client->files().commit_records();
-  if (const auto records = mount.recovery->records(0); records && !is_at_first_site(mount)) records->commit();
+void collect_mount(const Mount& mount, admin::MetricSet& set) {
+  collect_client(*mount.client, mount.session ? mount.session->stats() : access::fuse::SessionStats(),
+                 mount.disk_cache ? std::optional(mount.disk_cache->stats()) : std::nullopt, set);
+  mount.activity.collect(mount.options.volume, set);
+  if (mount.failover != nullptr) mount.sites->collect(mount.failover->failover_stats(), set);
+  mount.tracer.collect(set);
+  const MountRecovery::Status status = recovery_status(mount);
+  set.gauge("claudefs_mount_survival",
+            "What survives the death of the process: 0 nothing, 1 changes, 2 everything.",
+            std::to_underlying(status.survives));
+  set.counter("claudefs_mount_restarts_total",
+              "Restarts after the death of the process, since the mount or its handover.", status.restarts);
+  set.gauge("claudefs_mount_restart_pause_seconds", "Time that the last restart took.",
+            std::chrono::duration<double>(status.pause).count());
+  set.gauge("claudefs_mount_recovery_bytes", "Shared memory that holds the state for a restart.",
+            status.memory_bytes);
+  collect_page_cache(mount, set);
+  collect_transport(mount.reactor.env(), set);
 }
 
 }  // namespace
@@ -52,7 +60,7 @@ client::ClusterMount::Settings settings_of(const Mount& mount) {
   client::ClusterMount::Settings out;
   out.identity = identity_of(options.spec, NodeId{});
   out.seeds = options.seeds;
-  out.routing.knows_cluster = options.taken.has_value();
+  out.routing.knows_cluster = options.recovery != nullptr;
   out.connect_within = options.connect_within;
   out.patience = kForever;
   out.chunks.cache_bytes = options.cache_bytes;
@@ -69,8 +77,7 @@ client::ClusterMount::Settings settings_of(const Mount& mount) {
   out.files.access_times = options.access_times;
   out.files.names = options.names;
   out.files.records = mount.recovery->records(0);
-  if (options.taken) out.session_birth = options.taken->handover.birth;
-  if (options.taken && !options.recovery) out.goes_on = options.taken->handover.files;
+  out.session_birth = options.birth;
   return out;
 }
 
@@ -91,59 +98,36 @@ void set_mount_patience(Mount& mount, runtime::Duration patience) {
 }
 
 MountRecovery::Status recovery_status(const Mount& mount) {
-  // A successor that does not serve yet has had the kernel resend.
-  return mount.recovery->status(mount.session ? mount.session->stats()
-                                              : access::fuse::SessionStats{.can_resend = true});
+  // A successor that does not serve yet has found that the kernel can resend.
+  return mount.recovery->status(
+      mount.session ? mount.session->stats() : access::fuse::SessionStats{.can_resend = true},
+      mount.options.failover.has_value());
 }
 
 MetricsPage::Parts metrics_parts(Mount& mount) {
-  const Mount* at = &mount;
-  const auto collect = [at](admin::MetricSet& set) {
-    std::optional<data::DiskCacheStats> disk_cache;
-    if (at->disk_cache) disk_cache = at->disk_cache->stats();
-    collect_client(*at->client, at->session ? at->session->stats() : access::fuse::SessionStats(), disk_cache,
-                   set);
-    at->activity.collect(at->options.volume, set);
-    if (at->failover != nullptr) at->sites->collect(at->failover->failover_stats(), set);
-    at->tracer.collect(set);
-    collect_recovery(recovery_status(*at), set);
-    collect_page_cache(*at, set);
-    collect_transport(at->reactor.env(), set);
-  };
   // Several mounts on one machine are normal.
-  return {mount.reactor.env(), collect, "", [at] { return issue_for_page(at->options); }, true};
+  return {mount.reactor.env(), std::bind_front(collect_mount, std::cref(mount)), "",
+          [&mount] { return issue_for_page(mount.options); }, true};
 }
 
-void start_watchdog(Mount& mount) {
-  const MountDaemonOptions& options = mount.options;
-  SavedMount saved{.settings = handover_of(mount, mount.metrics.address()),
-                   .number = mount.device,
-                   .spec = cluster::format_spec(options.spec),
-                   .logs_to_standard_error = options.logs_to_standard_error};
-  if (options.failover) {
-    saved.failover_spec = cluster::format_spec(options.failover->spec);
-    saved.failover_file = options.failover->cluster_file;
+void save_options(Mount& mount) {
+  MountDaemonOptions& options = mount.options;
+  const std::shared_ptr<client::RecordStore> records = mount.recovery->records(0);
+  if (!records) return;
+  // With --failover, the current client may be that of the second site.
+  const bool is_at_first_site = mount.client->files().options().records == records;
+  if (is_at_first_site) {
+    // A successor asks them in turn, and a machine that is off costs it a second.
+    std::vector<cluster::NodeView> nodes = mount.client->router().map().nodes;
+    std::ranges::stable_partition(nodes,
+                                  [](const auto& node) { return node.state == cluster::NodeState::up; });
+    options.seeds.clear();
+    for (const cluster::NodeView& node : nodes) options.seeds.push_back(node.address);
+    options.birth = mount.client->rpc().birth();
   }
-  if (is_at_first_site(mount)) saved.settings.birth = mount.client->rpc().birth();
-  saved.settings.allows_idmap = options.session.allow_idmap;
-  save_settings(mount, std::move(saved));
-  mount.recovery->guard(mount.fuse, options.mount.mount_namespace);
-}
-
-std::vector<std::string> node_addresses(const Mount& mount) {
-  if (const auto& saved = mount.recovery->saved().settings.seeds; !is_at_first_site(mount))
-    return saved.empty() ? mount.options.seeds : saved;
-  std::vector<std::string> out;
-  for (const cluster::NodeView& node : mount.client->router().map().nodes) out.push_back(node.address);
-  return out;
-}
-
-void save_node_addresses(Mount& mount) {
-  std::vector<std::string> addresses = node_addresses(mount);
-  if (addresses == mount.recovery->saved().settings.seeds) return;
-  SavedMount saved = mount.recovery->saved();
-  saved.settings.seeds = std::move(addresses);
-  save_settings(mount, std::move(saved));
+  if (!mount.recovery->save_options(wire::encode(options))) return;
+  mount.client->files().commit_records();
+  if (!is_at_first_site) records->commit();
 }
 
 bool is_mounted(const Mount& mount) {

@@ -7,7 +7,6 @@
 #include "app/mount/mount_failover.h"
 #include "app/mount/mount_tracer.h"
 #include "app/mount/passthrough_directory.h"
-#include "app/process/metrics_page.h"
 #include "client/cluster_mount.h"
 #include "data/disk_cache.h"
 #include "manage/local/mount_socket.h"
@@ -22,9 +21,7 @@ struct Mount {
   runtime::Reactor& reactor;
   MountDaemonOptions options;
   std::shared_ptr<MountRecovery> recovery =
-      options.recovery
-          ? options.recovery
-          : MountRecovery::create(options.recovers ? "" : "the mount has the option recovery=off");
+      options.recovery ? options.recovery : MountRecovery::create(options.recovers);
   MountTracer tracer{reactor.env()};
   std::unique_ptr<data::DiskCache> disk_cache;
   std::unique_ptr<objects::SignedGets> signed_gets;
@@ -35,34 +32,22 @@ struct Mount {
   std::optional<PassthroughDirectory> passthrough;
   std::unique_ptr<access::fuse::FuseSession> session;
   access::fuse::FailoverSession* failover = nullptr;  // `session`, with --failover
-  MetricsPage metrics;
+  MetricsPage metrics{metrics_parts(*this)};
   // The kernel's number of the file system that this process serves; empty before and after that. The kernel
   // reuses the number for the next mount as soon as this one is gone.
   std::string device;
-  int fuse = -1;  // another descriptor of the same /dev/fuse, to hand over
-  bool owns_session =
-      !options.taken || options.recovery;  // else another process does, and this one must not end it
-  bool hands_over = false;
-  bool has_failed = false;  // a successor has ended a mount that was still mounted
-  bool abandoned = false;   // by `umount --force`: writes that cannot be committed are dropped
+  int fuse = -1;           // another descriptor of the same /dev/fuse
+  int stop_signal = 0;     // that this process has obeyed
+  bool abandoned = false;  // by `umount --force`: writes that cannot be committed are dropped
   std::unique_ptr<MountSocket> socket;
   std::unique_ptr<MountSocket> successor_socket;  // see successor_socket_name()
   std::vector<int> waiting_commands;              // its connections
-  runtime::Promised<Result<void>> started;
-  runtime::Scope background;
+  runtime::Promised<Result<void>> started{reactor.env().executor()};
+  runtime::Scope background{reactor.env().executor()};
   std::optional<runtime::Scope> activity_reports;
-  // The loop must go on until it has ended: see detach().
-  runtime::Scope unmounting;
-  runtime::Scope unmount_requests;
-
-  Mount(runtime::Reactor& r, MountDaemonOptions o)
-      : reactor(r),
-        options(std::move(o)),
-        metrics(metrics_parts(*this)),
-        started(r.env().executor()),
-        background(r.env().executor()),
-        unmounting(r.env().executor()),
-        unmount_requests(r.env().executor()) {}
+  runtime::Scope unmounting{
+      reactor.env().executor()};  // the loop must go on until it has ended: see detach()
+  runtime::Scope unmount_requests{reactor.env().executor()};
 };
 
 // Once all writes are durable or abandoned, operations of an ending mount wait only this long.
@@ -72,17 +57,16 @@ client::ClusterMount::Settings settings_of(const Mount& mount);
 client::ClusterMount::Settings standby_settings_of(const Mount& mount);
 void set_mount_patience(Mount& mount, runtime::Duration patience);
 MountRecovery::Status recovery_status(const Mount& mount);
-void start_watchdog(Mount& mount);
-// Of the first site, as they are now: the nodes that the mount began with may all have been replaced.
-std::vector<std::string> node_addresses(const Mount& mount);
-void save_node_addresses(Mount& mount);  // for a successor
+// Commits the options for a successor, with the addresses that the first site's nodes have now. Those that
+// the mount began with may all have been replaced.
+void save_options(Mount& mount);
 
 // False as soon as the kernel has unmounted it. The next mount may then have the same number.
 bool is_mounted(const Mount& mount);
 
 // Includes the changes that wait for a site which the mount has left.
 runtime::Task<Result<void>> sync_mount(Mount& mount);
-// The next unmount or handover reports it.
+// The next unmount reports it.
 void keep_unreported(Mount& mount, const Result<void>& synced);
 
 }  // namespace claudefs::app

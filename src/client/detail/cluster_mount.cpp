@@ -51,12 +51,13 @@ runtime::Task<Result<void>> ClusterMount::start() {
         "the cluster was restored or recreated after this mount was made: unmount and mount again");
   links_ = cluster::Links::create(env_, *rpc_, *router_, settings_.routing);
   ChunkIoFactory keep = [this](SessionId session, codec::DomainKey key) {
+    session_ = session;
     chunks_ = data::create_spread_chunk_io({env_, *rpc_, *router_, session, key}, settings_.chunks, links_);
     return chunks_;
   };
   FileSystem::Parts parts{env_, *router_, keep, rpc_.get(), &pushes_, links_};
   files_ = FileSystem::create(parts, settings_.files);
-  co_await (settings_.goes_on ? files_->take_over(*settings_.goes_on) : files_->start());
+  co_await files_->start();
   set_patience(settings_.patience);
   co_return Result<void>();
 }

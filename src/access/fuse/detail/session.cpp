@@ -10,15 +10,17 @@
 #include "access/fuse/detail/spread_device.h"
 #include "base/log.h"
 #include "base/mutant.h"
+#include "client/snapshot_inode.h"
+#include "meta/bulk_recall.h"
 #include "runtime/patient_device.h"
 
 namespace claudefs::access::fuse {
 namespace detail {
 namespace {
 
-constexpr runtime::Duration kLookForKilledEvery = std::chrono::milliseconds(500);
-
 constexpr runtime::Duration kInterruptAgainAfter = std::chrono::milliseconds(1);
+
+}  // namespace
 
 bool may_be_given_up(const Request& request) {
   switch (request.opcode()) {
@@ -33,6 +35,8 @@ bool may_be_given_up(const Request& request) {
       return true;
   }
 }
+
+namespace {
 
 // The inodes whose locks the caller holds exclusively. Unused places are 0.
 std::array<InodeId, 2> inodes_locked_by(const Context& context, const Request& request) {
@@ -210,6 +214,7 @@ Task<void> Session::initialise(Request request) {
   }
   record_kernel(queues.has_value());
   if (!co_await send(request.header.unique, 0, Reply::of(*agreed).pieces)) co_return;
+  stats_.is_initialised = true;
   if (context_.passthrough) context_.passthrough->start(offered);
   co_await open_queues(std::move(queues));
 }
@@ -232,7 +237,15 @@ Task<void> Session::serve(Request request, Buffer packet) {
   const client::CallId call = request.call();
   if (request.is_resent()) (void)context_.fs.earlier_call(call);  // which keeps its result
   pending.is_parked = true;
-  if (is_recovering_) co_await recovered_.wait();
+  // The reply brings current attributes, unless an invalidation makes Linux ignore it.
+  const bool asks_attributes = request.opcode() == FUSE_GETATTR && !client::is_in_snapshot(request.node());
+  if (asks_attributes) inherited_directories_.erase(request.node());
+  if (is_recovering_) {
+    co_await recovered_.wait();
+    KernelInode* const known = asks_attributes ? kernel_.find(request.node()) : nullptr;
+    if (known != nullptr && (known->voidings != 0 || !meta::may_be_directory(request.node())))
+      known->permissions.doubt();
+  }
   context_.rollbacks.begin(request);
   std::shared_ptr<runtime::Event> answered;
   std::optional<client::EarlierCall> earlier;

@@ -11,12 +11,13 @@ namespace {
 
 PendingChange pending_change_of(SavedStep saved, std::vector<Buffer> chunks) {
   PendingChange out{saved.shard, std::move(saved.step), std::move(saved.inodes), std::move(saved.basis)};
+  out.is_unordered = saved.is_unordered;
   if (saved.has_chunks) out.chunks = std::make_shared<const std::vector<Buffer>>(std::move(chunks));
   return out;
 }
 
 void restore_file_handle(State& state, const SavedHandle& saved) {
-  const Handover::File& file = saved.file;
+  const SavedOpenFile& file = saved.file;
   Inode unknown;  // until Recovery::refresh_open_files()
   unknown.id = file.inode;
   unknown.type = FileType::regular;
@@ -31,6 +32,7 @@ void restore_file_handle(State& state, const SavedHandle& saved) {
   handle.file->unlinked = true;  // it may be, so a replay must keep it
   if (saved.name) handle.file->name = NameInDirectory{saved.name->directory, saved.name->name};
   adopt_locks(file, handle);
+  if (!saved.caller) handle.writer.reset();
   handle.conflicted = saved.conflicted;
   handle.close_failure = saved.close_failure.error();
   if (const std::optional<Error> unreported = saved.unreported.error()) {
@@ -214,8 +216,9 @@ void Recovery::load_inherited_leases() {
   const auto add_change = [&](const PendingChange& change) {
     const InodeId first = change.inodes.front();
     if (change.kind() == meta::CommitWrite::kKind && is_shared(first)) {
+      meta::RangeSet& written = ranges[first];
       const meta::TimedWrite write = *wire::decode<meta::TimedWrite>(change.body());
-      for (const meta::Extent& extent : write.extents) ranges[first].add({extent.offset, extent.length});
+      for (const meta::Extent& extent : write.extents) written.add({extent.offset, extent.length});
       return;
     }
     state_.inherited.for_writing.insert(change.inodes.begin(), change.inodes.end());
@@ -227,10 +230,15 @@ void Recovery::load_inherited_leases() {
       state_.inherited.for_writing.insert(file);
       continue;
     }
+    meta::RangeSet& written = ranges[file];  // stays empty if only attributes have changed
     for (const DirtySet* set : {&buffer.dirty, &buffer.flushing})
-      for (const DirtySet::Run& run : set->runs()) ranges[file].add({run.offset, run.length});
+      for (const DirtySet::Run& run : set->runs()) written.add({run.offset, run.length});
   }
-  for (const auto& [file, its] : ranges) state_.inherited.ranges.push_back({file, its.ranges()});
+  state_.inherited.changed = state_.inherited.for_writing;
+  for (const auto& [file, its] : ranges) {
+    if (!its.ranges().empty()) state_.inherited.ranges.push_back({file, its.ranges()});
+    state_.inherited.changed->insert(file);
+  }
 }
 
 // Any record may be missing, so the others could complete the wrong file. They are kept for recovery.
@@ -259,6 +267,7 @@ void Recovery::distrust_all() {
   for (const InodeId inode : inodes) replayed(inode).conflicts = true;
   state_.inherited.for_writing.clear();
   state_.inherited.ranges.clear();
+  state_.inherited.changed.reset();
   const Error loss{Errc::io_error, "the mount's process died and left damaged state; changes may be lost"};
   for (auto& [id, handle] : state_.files.handles())
     if (handle.flags.write && !std::exchange(handle.conflicted, true))

@@ -38,6 +38,7 @@ Task<void> release_dead_reserve(State* state, RecordStore::Found reserve) {
 Task<void> Recovery::run() {
   inherited_.left.resolve = std::bind_front(&Recovery::resolve_pending, this);
   state_.replayer.start(std::exchange(inherited_, {}));
+  state_.inherited.replay_changes_of = std::bind_front(&Replayer::hurry, &state_.replayer);
   state_.recorder.commit();
   state_.recorder.store().clear_damage();  // its consequences are recorded now
   state_.scope.spawn(revoke_inherited());

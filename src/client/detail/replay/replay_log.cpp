@@ -13,9 +13,8 @@
 namespace claudefs::client {
 namespace {
 
-// Both are small enough for a slow link, also if the content has to go inline.
+// Small enough for a slow link, also if the content has to go inline.
 constexpr u64 kReplayCommitBytes = 512 << 10;
-constexpr u64 kReplayBatchBytes = 256 << 10;
 // Each costs several requests while the mount is blocked. Beyond it, the rest of the file conflicts as a
 // whole.
 constexpr std::size_t kContestedRecordsMax = 64;
@@ -90,7 +89,9 @@ void ReplayLog::add(Pending pending, const std::set<InDoubt>& applied) {
     else
       changes_.push_back(std::move(change));
   }
+  const std::size_t queued = changes_.size();
   while (!pending.buffers.empty()) add_buffer_of(pending.buffers.begin()->first);
+  for (std::size_t i = queued; i < changes_.size(); ++i) changes_[i].is_unordered = true;
 }
 
 void ReplayLog::add_buffer(InodeId file, PendingBuffer buffer, bool request_applied) {
@@ -155,12 +156,14 @@ bool ReplayLog::split_front() {
   return true;
 }
 
-std::size_t ReplayLog::batch_size(std::size_t max) const {
+std::size_t ReplayLog::batch_size(std::size_t max, u64 chunk_bytes) const {
   std::size_t count = 0;
-  for (u64 bytes = 0; count < std::min(max, changes_.size()) && bytes < kReplayBatchBytes; ++count) {
+  for (u64 steps = 0, bytes = 0; count < std::min(max, changes_.size()); ++count) {
+    if (steps >= kReplayBatchBytes || bytes >= chunk_bytes) break;
     const PendingChange& change = changes_[count];
     if (change.shard != changes_.front().shard || depends_on_conflict(change)) break;
     if (change.basis.request_kind != 0) return std::max<std::size_t>(count, 1);
+    steps += change.step.body.size();
     bytes += replay_bytes_of(change);
   }
   return count;
@@ -197,6 +200,26 @@ std::vector<std::vector<ReplayLog::Precondition>> ReplayLog::preconditions(std::
   return out;
 }
 
+bool ReplayLog::has_change_of(InodeId inode) const {
+  return std::ranges::any_of(changes_, [inode](const PendingChange& change) {
+    return std::ranges::count(change.inodes, inode) != 0;
+  });
+}
+
+std::size_t ReplayLog::bring_forward(const std::set<InodeId>& files, Recorder& recorder) {
+  if (files.empty()) return 0;
+  const auto is_wanted = [&](const PendingChange& change) { return files.contains(change.inodes.front()); };
+  const std::ranges::subrange free(changes_.begin(),
+                                   std::ranges::find(changes_, false, &PendingChange::is_unordered));
+  if (!std::ranges::is_partitioned(free, is_wanted)) {
+    // The numbers of the records give the order, so record() must give these new ones.
+    for (PendingChange& change : free)
+      if (is_wanted(change)) recorder.erase(RecordKind::replay_step, std::exchange(change.record, 0));
+    std::ranges::stable_partition(free, is_wanted);
+  }
+  return static_cast<std::size_t>(std::ranges::count_if(free, is_wanted));
+}
+
 void ReplayLog::pop_applied(std::size_t count) {
   for (; count != 0; --count, changes_.pop_front())
     if (changes_.front().basis.raises_version) ++change_basis(changes_.front().inodes.front()).data_version;
@@ -227,8 +250,13 @@ void ReplayLog::pop_conflict() {
 void ReplayLog::record(Recorder& recorder, u64 keep_from) {
   const auto put = [&](PendingChange& change, u64 number) {
     change.record = number;
-    const SavedStep step{number,        change.shard, change.step,
-                         change.inodes, change.basis, change.chunks != nullptr};
+    const SavedStep step{number,
+                         change.shard,
+                         change.step,
+                         change.inodes,
+                         change.basis,
+                         change.chunks != nullptr,
+                         change.is_unordered};
     recorder.set(RecordKind::replay_step, number,
                  put_step(recorder.store(), RecordKind::replay_step, step, change.chunks.get()));
   };

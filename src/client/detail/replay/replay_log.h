@@ -10,6 +10,9 @@
 
 namespace claudefs::client {
 
+// Small enough for a slow link.
+constexpr u64 kReplayBatchBytes = 256 << 10;
+
 class ReplayLog {
  public:
   // `applied`: the requests in doubt that have turned out to be applied.
@@ -17,13 +20,17 @@ class ReplayLog {
   const std::deque<PendingChange>& changes() const { return changes_; }
 
   // How many changes from the front can go in one batch. 0: the first depends on a conflict.
-  std::size_t batch_size(std::size_t max) const;
+  // `chunk_bytes` limits their content.
+  std::size_t batch_size(std::size_t max, u64 chunk_bytes) const;
   struct Precondition {
     ShardId shard{};
     meta::Step step;
   };
   // For each of the first `count` changes, what must hold when its turn comes.
   std::vector<std::vector<Precondition>> preconditions(std::size_t count) const;
+  bool has_change_of(InodeId inode) const;
+  // Once the queue has been replayed, moves the commits of these files to the front. Returns their number.
+  std::size_t bring_forward(const std::set<InodeId>& files, Recorder& recorder);
   void pop_applied(std::size_t count);
   void pop_conflict();
   // Halves the first change if it has records of a shared file, of which only some may conflict.

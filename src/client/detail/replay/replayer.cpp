@@ -18,6 +18,8 @@ namespace {
 
 constexpr std::size_t kReplayBatchMax = 128;  // each change brings up to three preconditions
 static_assert(4 * kReplayBatchMax <= meta::kStepsMost);
+// Stored at once while other clients wait for the leases. No batch is then repeated to find a conflict.
+constexpr u64 kLeasedBatchBytes = 32 << 20;
 
 std::vector<u64> requests_in_doubt(const Pending& pending, ShardId shard) {
   std::set<u64> out;
@@ -82,6 +84,14 @@ void Replayer::start(Inherited inherited) {
     for (const auto& [inode, name] : saved.names) each.names.try_emplace(inode, name.directory, name.name);
   }
   common_.scope.spawn(run());
+}
+
+Task<void> Replayer::hurry(InodeId inode) {
+  while (run_ != nullptr && (!has_leases() || !run_->has_log || run_->log.has_change_of(inode))) {
+    run_->recalled.insert(inode);
+    co_await advanced_.wait();
+  }
+  if (run_ != nullptr) run_->recalled.erase(inode);
 }
 
 void Replayer::record() {
@@ -164,6 +174,7 @@ Task<void> Replayer::run() {
       for (const InodeId inode : change.inodes) events_.conflict(inode, lost_with_session());
   }
   session_.end_replay(done);
+  advanced_.notify_all();
   // The suspension keeps unlinked files until the new session has said that they are open.
   (void)co_await common_.stopping.wait_until(common_.env.now() + 2 * common_.options.hold_interval);
   for (const Expired& each : over->expired) co_await events_.end_session(each.session, each.shards);
@@ -176,17 +187,22 @@ Task<Result<void>> Replayer::replay_all() {
     if (run_->is_inherited && !session_.replays() && session_.id() != first_session)
       co_return fail(lost_with_session());
     while (run_->resumed < run_->expired.size()) co_await resume(&run_->expired[run_->resumed++]);
+    run_->has_log = true;
+    advanced_.notify_all();
     if (log.changes().empty()) {
       co_await check_pages();
       if (run_->resumed == run_->expired.size()) co_return Result<void>();
       continue;
     }
-    std::size_t count = log.batch_size(max);
+    const std::size_t urgent = has_leases() ? log.bring_forward(run_->recalled, common_.recorder) : 0;
+    std::size_t count = log.batch_size(urgent == 0 ? max : std::min(max, urgent),
+                                       has_leases() ? kLeasedBatchBytes : kReplayBatchBytes);
     for (std::size_t i = 0; i < count; ++i)
       if (goes_alone(log.changes()[i])) count = std::max<std::size_t>(i, 1);
+    const std::size_t planned = count;
     Result<void> done = fail(Errc::stale, "another client changed or locked what it depends on");
     if (count != 0)
-      done = co_await (log.changes().front().basis.request_kind != 0 ? send_request() : send_batch(count))
+      done = co_await (log.changes().front().basis.request_kind != 0 ? send_request() : send_batch(&count))
                  .result();
     const Errc code = done ? Errc::ok : done.error().code;
     if (code == Errc::cancelled) co_return done;
@@ -196,7 +212,7 @@ Task<Result<void>> Replayer::replay_all() {
       CFS_PROBE(client_changes_replayed, "changes of an expired session are applied under the next one");
       log.pop_applied(count);
       run_->replayed += count;
-      max = std::min(2 * max, kReplayBatchMax);
+      max = count < planned ? count : std::min(2 * max, kReplayBatchMax);  // the rest was stored in vain
     } else if (count > 1) {
       max = count / 2;  // to find the change that conflicts
     } else if (count == 1 && code == Errc::stale && co_await is_front_purged()) {
@@ -265,10 +281,10 @@ Task<void> Replayer::lose_locks(InodeId file) {
             {log::kv("path", fmt::format("/{}", fmt::join(path, "/")))});
 }
 
-Task<Result<void>> Replayer::send_batch(std::size_t count) {
+Task<Result<void>> Replayer::send_batch(std::size_t* count) {
   const SessionId resumed = session_.id();
   std::vector<Task<Result<meta::Step>>> storing;
-  for (std::size_t i = 0; i < count; ++i)
+  for (std::size_t i = 0; i < *count; ++i)
     storing.push_back(with_stored_content(&session_, run_->log.changes()[i]));
   auto steps = co_await runtime::join_all(common_.env.executor(), std::move(storing));
   if (session_.id() != resumed) co_return fail(Errc::fenced);
@@ -282,9 +298,13 @@ Task<Result<void>> Replayer::send_batch(std::size_t count) {
     co_await session_.send_for_replay(front.shard, step.kind, std::move(step.body), 1);
     co_return Result<void>();
   }
-  const auto preconditions = this->preconditions(count);
+  const auto preconditions = this->preconditions(*count);
   meta::ApplySteps batch;
-  for (std::size_t i = 0; i < count; ++i) {
+  for (std::size_t i = 0, bytes = 0; i < *count; ++i) {
+    if (bytes >= kReplayBatchBytes) {  // on a full cluster, the content has gone inline
+      *count = i;
+      break;
+    }
     for (const ReplayLog::Precondition& each : preconditions[i]) batch.steps.push_back(each.step);
     meta::Step step = co_await std::move(steps[i]);
     if (step.kind == meta::SetLock::kKind) {
@@ -292,10 +312,11 @@ Task<Result<void>> Replayer::send_batch(std::size_t count) {
       lock.lock.session = resumed;
       step.body = wire::encode(lock);
     }
+    bytes += step.body.size();
     batch.steps.push_back(std::move(step));
   }
   co_await session_.send_for_replay(run_->log.changes().front().shard, batch.kKind, wire::encode(batch),
-                                    count);
+                                    *count);
   co_return Result<void>();
 }
 

@@ -11,7 +11,7 @@
 #include "client/detail/session/request_sequence.h"
 #include "client/detail/session/server_clock.h"
 #include "client/detail/snapshots/write_through.h"
-#include "client/handover.h"
+#include "client/snapshot_inode.h"
 #include "meta/mounted_volume.h"
 #include "meta/steps.h"
 #include "meta/timed_write.h"
@@ -90,12 +90,6 @@ class ClusterSession {
                  ShardLeaders& leaders, Endings on_end);
 
   Task<Result<void>> open();
-  Task<Result<void>> resume(Handover from);  // a session that another process has opened
-  // Another process goes on with the session, and numbers its requests after last_request(). The servers take
-  // requests of one number for the same. So commands wait from now on, until go_on(). Returns when all
-  // earlier ones are answered. Errors: busy (some are not, after `patience`).
-  Task<Result<void>> pause(runtime::Duration patience);
-  void go_on();
   template <class Op>
   Task<Result<typename Op::Reply>> ask(ShardId shard, Op op);
   // Executes `op` exactly once. If the session was fenced, sends `op` again under a new one, unless it
@@ -143,6 +137,9 @@ class ClusterSession {
   void begin_replay() { replaying_ = true; }
   void end_replay(Result<void> outcome);
   bool is_replaying() const { return replaying_; }
+  // The servers have all of its changes, so what its recall asks them need not wait for the rest.
+  void note_replayed(SessionId session, InodeId inode) { replayed_.emplace(session, inode); }
+  bool awaits_replay(InodeId inode) const { return replaying_ && !replayed_.contains({id_, inode}); }
   // Waits until no replay is under way. Errors: timed_out, refusal(), or why the replay was cut short.
   Task<Result<void>> replayed();
   // Bypasses the filter, takes no leases and waits for a verdict without a timeout. Errors: the shard's;
@@ -206,7 +203,6 @@ class ClusterSession {
   Task<Result<void>> attach(ShardId shard);  // before its first other request
   Task<Result<void>> until_detached(ShardId shard);
   Task<bool> lives_everywhere(SessionId session);
-  Task<void> until_not_paused();
 
   Common common_;
   cluster::Router& router_;
@@ -224,7 +220,6 @@ class ClusterSession {
   bool volume_asked_ = false;  // follow_volume() is under way
   std::shared_ptr<data::ChunkIo> chunk_io_;
   RequestSequence sequence_;
-  bool paused_ = false;
   runtime::Condition gone_on_;
   ServerClock server_clock_;
   Outage outage_;
@@ -234,7 +229,9 @@ class ClusterSession {
   std::optional<runtime::Duration> round_trip_;
   u32 level_ = 0;
   std::map<ShardId, u64> batches_;  // see batch_under_way()
+  bool overtakes_replay(u16 kind, const Buffer& body) const;
   bool replaying_ = false;
+  std::set<std::pair<SessionId, InodeId>> replayed_;
   Result<void> last_replay_;
 };
 
@@ -263,7 +260,6 @@ Task<Result<typename Op::Reply>> ClusterSession::command(ShardId shard, Op op,
     if (!server_clock_.is_taken_by_all()) op.changed.reset();
   constexpr bool kIsLock = std::is_base_of_v<meta::SetLock, Op>;
   for (int attempt = 1;; ++attempt) {
-    if (paused_) co_await until_not_paused();
     if (replaying_) co_await replayed();
     if (store_again.precondition) co_await store_again.precondition();
     const SessionId used = id_;
