@@ -315,6 +315,7 @@
 {"meta_prepares_without_locks", "meta: a prepared transaction holds no locks"},
 {"meta_promised_chunks_go", "meta: chunks are reclaimed that promised steps refer to"},
 {"meta_promises_steps_untried", "meta: a shard promises steps that it will refuse"},
+{"meta_pump_outlives_restore", "meta: an acknowledgement from before a restore deletes the restored messages"},
 {"meta_purge_ignores_new_suspension", "meta: a purge deletes the open files of a session that was suspended meanwhile"},
 {"meta_purge_leaks_references", "meta: a removed file keeps its references to chunks"},
 {"meta_purge_overtakes_steps", "meta: a file is purged while its holder has changes for it"},

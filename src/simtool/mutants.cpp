@@ -369,6 +369,7 @@ constexpr UnitTest kUnitTests[] = {
      true},
     {"client_voids_new_permissions", "test_access_fuse", "SharedFileTest.*", true},
     {"client_fragments_contended_pages", "test_client", "CacheAccessTest.*", true},
+    {"meta_pump_outlives_restore", "test_meta", "Restore.*", true},
     {"mapping_writes_whole_pages", "test_access_fuse", "Kernels/Interleavings.TwoMappingsShareAPage*", true},
     {"recall_forgets_page_origins", "test_access_fuse", "Kernels/Interleavings.TwoMappingsShareAPage*", true},
     {"write_forgets_page_origins", "test_access_fuse", "Kernels/Interleavings.AMappingUndoesNoLocalWrite*",

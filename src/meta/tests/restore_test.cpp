@@ -4,7 +4,9 @@
 
 #include <gtest/gtest.h>
 
+#include "meta/detail/keys.h"
 #include "meta/shard_cut.h"
+#include "meta/tests/cluster.h"
 #include "meta/tests/one_shard.h"
 
 namespace claudefs::meta::testing {
@@ -105,6 +107,23 @@ TEST(Restore, a_shard_that_comes_back_does_nothing_else) {
   ASSERT_TRUE(shard.run(PutRows{{{"half", "a row"}}}).has_value());
   ASSERT_TRUE(shard.run(BeginRestore{}).has_value()) << "an interrupted one begins again";
   EXPECT_FALSE(shard.machine->reader().get("half").has_value());
+}
+
+// The first restore only makes a message whose acknowledgement is still due when the second begins.
+TEST(Restore, an_earlier_acknowledgement_deletes_no_restored_message) {
+  constexpr ShardId kFrom{0}, kTo{1};
+  Cluster cluster(1, 2, 1);
+  const auto call = [&]<class Op>(ShardId shard, const Op& op) {
+    EXPECT_TRUE(cluster.call_raw(shard, Op::kKind, wire::encode(op)).has_value());
+  };
+  const CommandEntry message{Tick::kKind, Hlc{1}, {}, wire::encode(Tick{})};
+  for (int restore = 0; restore < 2; ++restore) {
+    for (const ShardId shard : {kFrom, kTo}) call(shard, BeginRestore{});
+    call(kFrom, PutRows{{{outbox_key(kTo, 1), wire::encode_text(message)}}});
+    for (const ShardId shard : {kTo, kFrom}) call(shard, EndRestore{});
+    const auto has_arrived = [&] { return cluster.state(kTo).get(inbound_key(kFrom)).has_value(); };
+    ASSERT_TRUE(cluster.world.run_until(has_arrived, std::chrono::seconds(10))) << restore;
+  }
 }
 
 TEST(Restore, a_shard_with_names_is_not_emptied) {
