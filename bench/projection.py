@@ -23,7 +23,8 @@ def store_rates(counts: dict[str, float]) -> Limits:
 
 def mounts(counts: dict[str, float]) -> Limits:
     connections = counts["connections of a busy mount to a node, mean"]
-    return {"main reactor": MOUNTS_SHARE_OF_REACTOR * 1e6 / max(counts["of them on the main reactor"], 1),
+    microseconds = counts["main reactor, microseconds a second for an idle mount"]
+    return {"main reactor": MOUNTS_SHARE_OF_REACTOR * 1e6 / max(microseconds, 1),
             "memory for connections": MOUNTS_MEMORY / (connections * CONNECTION_BYTES)}
 
 

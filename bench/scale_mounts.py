@@ -32,7 +32,7 @@ def start_cluster(work: str, executable: str, nodes: int, reactors: int = NODE_R
 
 
 def used_by_node(pg: lib.Playground) -> Counter[str]:
-    """Of all nodes: voluntary context switches, and microseconds of all threads and of the main one."""
+    """Of all nodes: voluntary context switches, and microseconds of the main thread."""
     used: Counter[str] = Counter()
     for node in range(1, pg.nodes + 1):
         pid = pg.node_pid(node)
@@ -40,7 +40,7 @@ def used_by_node(pg: lib.Playground) -> Counter[str]:
             with contextlib.suppress(OSError):  # a kernel worker has ended
                 microseconds = int((thread / "schedstat").read_text().split()[0]) // 1000
                 switches = re.findall(r"\nvoluntary_ctxt_switches:\s*(\d+)", (thread / "status").read_text())
-                used.update(wakeups=int(switches[0]), cpu=microseconds, main=microseconds * (thread.name == str(pid)))
+                used.update(wakeups=int(switches[0]), main=microseconds * (thread.name == str(pid)))
     return used
 
 
@@ -70,8 +70,7 @@ def keep_alives(executable: str, mounts: int = 32, nodes: int = 3) -> Rows:
         mounted = idle_rates(pg)
         more = {name: (mounted[name] - alone[name]) / mounts for name in alone}
         return {"": {"wakeups a second for an idle mount": more["wakeups"],
-                     "CPU microseconds a second for an idle mount": more["cpu"],
-                     "of them on the main reactor": more["main"],
+                     "main reactor, microseconds a second for an idle mount": more["main"],
                      "KiB of a node for an idle mount": (anonymous_kib(pg) - memory) / mounts}}
     return in_scratch(measure)[""]
 

@@ -80,7 +80,7 @@ Result<std::shared_ptr<MountRecovery>> MountRecovery::succeed(const HeldDescript
 // After a failed upgrade, the link closes only with this process, and the supervisor starts the old
 // executable.
 MountRecovery::~MountRecovery() {
-  if (life().phase == MountPhase::upgrading) (void)supervisor_.release();
+  if (life().phase == MountPhase::upgrading) std::ignore = supervisor_.release();
   supervisor_.reset();
   abort_connection();
   note_faults_in(nullptr);

@@ -1,8 +1,11 @@
 // Goal: a call that was under way when its process died takes effect once. Method: a simulated cluster that
 // loses chosen messages, and a second client on the records of the first.
+#include <list>
+
 #include "base/tests/with_mutant.h"
 #include "client/record_store.h"
 #include "client/tests/leases_fixture.h"
+#include "meta/steps.h"
 
 namespace claudefs::client::testing {
 namespace {

@@ -92,11 +92,22 @@ TEST_P(DataDisks, disks_on_several_reactors_stall_die_and_are_added) {
   Server& server = *stage.cluster.servers()[0];
   const auto used = [&server](std::size_t disk) { return server.node->devices().at(disk).used; };
 
+  // Recompression shrinks the files while a write to that disk times out, so compare the peaks.
+  sim::World& world = stage.cluster.world();
   const u64 stalled = used(2), sound = used(1);
+  u64 stalled_peak = stalled, sound_peak = sound;
+  const auto sample = [&] {
+    stalled_peak = std::max(stalled_peak, used(2));
+    sound_peak = std::max(sound_peak, used(1));
+  };
+  for (runtime::Duration after = 100ms; after < 1min; after += 100ms) world.after(after, sample);
+  const runtime::Instant began = world.now();
   server.machine->stall_disk("data3", 3min);
   write_files("beside_stall");
-  EXPECT_EQ(used(2), stalled) << "the writes have not waited for it";
-  EXPECT_GT(used(1), sound);
+  sample();
+  EXPECT_LT(world.now() - began, 1min) << "the writes have not waited for it";
+  EXPECT_EQ(stalled_peak, stalled);
+  EXPECT_GT(sound_peak, sound);
   stage.cluster.world().run_for(3min);
   await_whole();
 

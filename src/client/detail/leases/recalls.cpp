@@ -58,7 +58,7 @@ Task<void> Recalls::obey_and_catch_up(meta::RecallWithMode recall) {
   co_await inherited_.before_recall(recall.inode);
   if (inherited_.exist && !inherited_.replayed.is_set()) session_.note_replayed(recall.session, recall.inode);
   const std::shared_ptr<void> ending = co_await slices_.await_end(recall);
-  co_await obey(recall);
+  co_await obey(static_cast<const meta::Recall&>(recall));
   co_await common_.cache->catch_up();
   common_.recorder.commit();  // a successor must not rely on the lease
 }

@@ -5,6 +5,7 @@
 #include "base/probe.h"
 #include "client/detail/loans/lender.h"
 #include "client/detail/session/session.h"
+#include "client/detail/session/volume_codec.h"
 #include "meta/operation_table.h"
 #include "meta/session_volume.h"
 #include "meta/squash.h"
@@ -29,10 +30,6 @@ namespace {
 
 Error volume_gone(const std::string& name) {
   return {Errc::stale, fmt::format("the volume '{}' was deleted; unmount it", name)};
-}
-
-codec::ChunkCodecOptions codec_of(const meta::VolumePolicy& policy) {
-  return {policy.compression, policy.data.encrypt};
 }
 
 // The others go to all shards, and leave nothing there that belongs to the session.

@@ -1,5 +1,6 @@
 // The session's part in crash recovery.
 #include "client/detail/session/session.h"
+#include "client/detail/session/volume_codec.h"
 #include "meta/quota.h"
 #include "meta/session_volume.h"
 
