@@ -89,8 +89,10 @@ static bool is_dead(const SegmentRecord& record) {
 
 void put_segment(meta::ApplyContext& context, const SegmentRecord& record) {
   const auto mark = [&](std::string key, bool was, bool is) {
-    if (is && !was) context.put(std::move(key), {});
-    if (was && !is) context.remove(std::move(key));
+    if (is && !was)
+      context.put(std::move(key), {});
+    else if (was && !is)
+      context.remove(std::move(key));
   };
   const auto before = context.load<SegmentRecord>(segment_key(record.id));
   SegmentChange change(context, record.id);
