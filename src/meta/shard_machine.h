@@ -58,6 +58,9 @@ class ShardMachine : public raft::StateMachine {
   virtual void set_leadership_listener(std::function<void(bool leader, Term term)> listener) = 0;
   // Called after each applied batch that has put something into the outbox. `soon`: somebody waits for it.
   virtual void set_outbox_listener(std::function<void(bool soon)> listener) = 0;
+  virtual bool is_restoring() const { return false; }
+  // Called after the batch that has begun or ended a restore.
+  virtual void set_restore_listener(std::function<void()> /*listener*/) {}
   // Called when a command stores a row of Table::retention, before the reader shows it.
   virtual void set_retention_listener(std::function<void()> /*listener*/) {}
   // Direct read access for leader tasks (after a barrier). Valid until the next suspension.

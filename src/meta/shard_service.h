@@ -45,7 +45,7 @@ class ShardService {
   virtual void add_procedure(u16 kind, Procedure procedure) = 0;
 
   // Starts when this node begins to lead a shard, and loops. Its frame is destroyed when this node no longer
-  // leads.
+  // leads, or a restore begins. After a restore it starts again in the same term.
   using LeaderTask = std::function<runtime::Task<void>(ShardId shard, Term term)>;
   virtual void add_leader_task(LeaderTask task) = 0;
 

@@ -491,6 +491,25 @@ TEST_F(FileSystemTest, ALostWriteIsToldOncePerHandle) {
   ASSERT_TRUE(run(fs->stop()));
 }
 
+TEST_F(FileSystemTest, ALossThatNobodyWasToldOfReachesALaterHandle) {
+  auto fs = mount();
+  const Opened first = run(fs->create_file(named("f"), kReadWrite)).value();
+  const auto lose_a_write = [&] {
+    cluster_.router.fail_kind[meta::CommitWrite::kKind] = {Errc::no_space, 1};
+    ASSERT_TRUE(run(fs->write(first.handle, 0, Buffer::copy_of("lost"))));
+    world_.run_for(3s);
+  };
+  const auto open = [&](OpenFlags flags) { return run(fs->open(first.inode.id, flags)).value().handle; };
+  lose_a_write();
+  EXPECT_TRUE(run(fs->release(open({})))) << "a reader's close is no report";
+  EXPECT_FALSE(run(fs->fsync(open({}))));
+  EXPECT_TRUE(run(fs->fsync(open(kReadWrite))));
+  EXPECT_FALSE(run(fs->fsync(first.handle)));
+  lose_a_write();
+  EXPECT_FALSE(run(fs->flush(open(kReadWrite))));
+  ASSERT_TRUE(run(fs->stop()));
+}
+
 TEST_F(FileSystemTest, AWriteSurvivesAnOutage) {
   auto fs = mount();
   const Opened opened = run(fs->create_file(named("f"), kReadWrite)).value();

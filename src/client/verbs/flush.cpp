@@ -16,7 +16,7 @@ Task<Result<void>> write_back(State& state, HandleId handle, FlushMode mode) {
   const FilePtr file = co_await state.files.file_of(handle);
   const Result<void> flushed = co_await state.write_back.flush(file, mode).result();
   // This also reports an earlier write-back that failed in the background.
-  Result<void> failure = state.files.take_failure(handle);
+  Result<void> failure = state.files.take_failure(handle, mode == FlushMode::awaited);
   if (!failure) co_return failure;
   co_return flushed;
 }
@@ -47,7 +47,7 @@ Task<Result<void>> FileSystem::fsync(HandleId handle) {
   co_await write_back(*state_, handle, FlushMode::awaited);
   const FilePtr file = co_await state_->files.file_of(handle);
   const Result<void> flushed = co_await state_->held.flush(file->id()).result();
-  Result<void> failure = state_->files.take_failure(handle);
+  Result<void> failure = state_->files.take_failure(handle, true);
   if (!failure) co_return failure;
   Handle* const found = co_await state_->files.find_handle(handle);
   if (!found->close_failure) co_return flushed;

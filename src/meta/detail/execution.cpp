@@ -159,10 +159,7 @@ Outcome Execution::execute(const CommandEntry& entry, bool may_refuse) {
   const bool emitted = effect_.emitted;
   Context context(*this, entry.id, may_refuse);
   Result<Buffer> result = (*command)(context, entry.body);
-  if (may_run_while_restoring(entry.kind)) {
-    const bool was_restoring = std::exchange(head_.restoring, overlay_.get(restoring_key()).has_value());
-    if (head_.restoring != was_restoring) effect_.emitted = effect_.emitted_urgent = true;  // wakes the pump
-  }
+  if (may_run_while_restoring(entry.kind)) head_.restoring = overlay_.get(restoring_key()).has_value();
   if (result && head_.may_have_snapshots) {
     context.record_changes();
     context.record_events(mark);

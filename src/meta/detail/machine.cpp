@@ -120,7 +120,8 @@ std::vector<Buffer> Machine::apply_all(Entries entries) {
   if (effect->stores_retention && retention_listener_) retention_listener_();
   if (const Result<void> written = stored_.write(effect->rows); !written)
     state_unusable(stored_.shard(), written.error());
-  head_ = effect->head;
+  const bool was_restoring = std::exchange(head_, effect->head).restoring;
+  if (head_.restoring != was_restoring && restore_listener_) restore_listener_();
   if (const auto backup = effect->announces_backup ? awaited_backup(stored_) : std::nullopt)
     announced_ = CutOrder{backup->at, backup->backup, backup->base};
   if (effect->emitted && outbox_listener_) outbox_listener_(effect->emitted_urgent);

@@ -46,6 +46,10 @@ class Machine final : public ShardMachine {
   void set_retention_listener(std::function<void()> listener) override {
     retention_listener_ = std::move(listener);
   }
+  bool is_restoring() const override { return head_.restoring; }
+  void set_restore_listener(std::function<void()> listener) override {
+    restore_listener_ = std::move(listener);
+  }
   void set_outbox_listener(std::function<void(bool)> listener) override {
     outbox_listener_ = std::move(listener);
   }
@@ -82,6 +86,7 @@ class Machine final : public ShardMachine {
   std::optional<CutOrder> announced_;  // by the batch that is being applied
   std::function<void(bool, Term)> leadership_listener_;
   std::function<void(bool)> outbox_listener_;
+  std::function<void()> restore_listener_;
   std::function<void()> retention_listener_;
 };
 

@@ -1,13 +1,10 @@
 #include <algorithm>
 #include <set>
 
-#include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/commands.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/outbox.h"
-#include "meta/detail/restoring.h"
-#include "meta/outbox_status.h"
 #include "meta/service/service.h"
 #include "meta/warming.h"
 #include "runtime/backoff.h"
@@ -28,28 +25,15 @@ constexpr runtime::Duration kMaxGather = 8s;
 constexpr runtime::Duration kGatherAcks = 500ms;
 constexpr runtime::Duration kGatherDataAcks = 2s;  // if only the data path has sent messages
 
-// A restore replaces the outbox and the numbers of its messages.
-struct RestoreEpoch {
-  bool is_restoring = false;
-  Hlc ended{};
-  bool operator==(const RestoreEpoch&) const = default;
-};
-RestoreEpoch restore_epoch(const ReadContext& state) {
-  return {state.get(restoring_key()).has_value(), restored_at(state)};
-}
-
 class Pump {
  public:
   Pump(ShardService& service, HostedShard& shard)
       : service_(service), shard_(shard), delivered_(executor()), scope_(executor()) {}
 
-  // Returns when the epoch ends. The pump must then be destroyed, with its retries and acknowledgements.
-  runtime::Task<void> run(RestoreEpoch epoch) {
+  runtime::Task<void> run() {
     scope_.spawn(acknowledge());
     for (;;) {
       shard_.outbox_dirty = shard_.outbox_urgent = false;
-      const RestoreEpoch now = co_await read_warmed(service_, shard_.id, restore_epoch);
-      if (now != epoch && !CFS_MUTANT(meta_pump_outlives_restore)) co_return;
       const std::vector<ShardId> destinations =
           co_await read_warmed(service_, shard_.id, waiting, std::make_shared<const Sent>(sent_));
       for (const ShardId to : destinations)
@@ -147,16 +131,8 @@ class Pump {
 }  // namespace
 
 runtime::Task<void> pump_outbox(ShardService& service, HostedShard& shard) {
-  runtime::Executor& executor = service.env().executor();
-  for (;;) {
-    const RestoreEpoch epoch = co_await read_warmed(service, shard.id, restore_epoch);
-    if (epoch.is_restoring) {
-      co_await shard.outbox_grew.wait_until(runtime::next_round(executor.now(), 1s));
-      continue;
-    }
-    Pump pump(service, shard);
-    co_await pump.run(epoch);
-  }
+  Pump pump(service, shard);
+  co_await pump.run();
 }
 
 }  // namespace claudefs::meta

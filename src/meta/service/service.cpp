@@ -136,9 +136,14 @@ Result<void> Service::add_shard(ShardId shard, std::vector<NodeId> members) {
       leases_.begin_leading(at->id, term);
     else
       leases_.end_leading(at->id);
-    at->leading = leader ? term : Term{};
-    at->leadership_changed.notify_all();
+    const Term leading = leader ? term : Term{};
+    if (std::exchange(at->leading, leading) != leading) ++at->role;
+    at->role_changed.notify_all();
     if (leadership_listener_) leadership_listener_();
+  });
+  at->machine->set_restore_listener([at] {
+    if (!CFS_MUTANT(meta_tasks_outlive_restore)) ++at->role;
+    at->role_changed.notify_all();
   });
   at->machine->set_outbox_listener([at](bool soon) {
     at->outbox_dirty = true;
@@ -157,18 +162,17 @@ void Service::start() {
   leases_.start();
 }
 
-// Runs the leader's tasks exactly as long as this node leads the shard. They are destroyed here, never from
-// inside one of them.
+// Runs the leader's tasks exactly as long as this node leads the shard, but not during a restore: that
+// replaces the rows from which they have decided. They are destroyed here, never from inside one of them.
 runtime::Task<void> Service::supervise(HostedShard* shard) {
-  Term running{};
-  for (;;) {
-    while (shard->leading == running) co_await shard->leadership_changed.wait();
+  for (u64 role = 0;;) {
+    while (shard->role == role) co_await shard->role_changed.wait();
+    role = shard->role;
     shard->tasks.reset();
-    running = shard->leading;
-    if (running == Term{}) continue;
+    if (shard->leading == Term{} || shard->machine->is_restoring()) continue;
     shard->tasks = std::make_unique<runtime::Scope>(parts_.env.executor());
     shard->tasks->spawn(pump_outbox(*this, *shard));
-    for (LeaderTask& task : leader_tasks_) shard->tasks->spawn(task(shard->id, running));
+    for (LeaderTask& task : leader_tasks_) shard->tasks->spawn(task(shard->id, shard->leading));
   }
 }
 
@@ -576,6 +580,7 @@ runtime::Task<void> Service::stop() {
   scope_.stop_accepting();
   for (auto& [id, shard] : shards_) {
     shard->machine->set_leadership_listener({});
+    shard->machine->set_restore_listener({});
     shard->machine->set_outbox_listener({});
     shard->tasks.reset();
   }

@@ -18,13 +18,14 @@ struct HostedShard {
   HostedShard(ShardId id_, std::unique_ptr<ShardMachine> machine_, runtime::Executor& executor)
       : id(id_),
         machine(std::move(machine_)),
-        leadership_changed(executor),
+        role_changed(executor),
         outbox_grew(executor),
         delivered(executor) {}
   ShardId id;
   std::unique_ptr<ShardMachine> machine;
   Term leading{};  // 0: not the leader
-  runtime::Condition leadership_changed;
+  u64 role = 0;    // changes with `leading`, and when a restore begins or ends
+  runtime::Condition role_changed;
   bool outbox_dirty = false;
   bool outbox_urgent = false;
   runtime::Condition outbox_grew;

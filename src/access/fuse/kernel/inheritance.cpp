@@ -3,6 +3,7 @@
 #include <bit>
 
 #include "access/fuse/kernel/cache.h"
+#include "base/mutant.h"
 #include "client/snapshot_inode.h"
 #include "meta/bulk_recall.h"
 #include "wire/codec.h"
@@ -56,13 +57,16 @@ void KernelCache::load(client::RecordStore& records, KernelState& state) {
 void KernelCache::take_over(const KernelState& state) {
   names_.inherit();
   row(fs_.volume().root).attributes_until = env_.now() + meta::kLeaseTrusted;
+  row(fs_.volume().root).permissions.inherit();
   std::map<InodeId, const KernelState::WrittenFile*> written;
   for (const KernelState::WrittenFile& file : state.written) written[file.inode] = &file;
   for (const auto& [inode, lookups] : state.known) {
     if (lookups_of(inode) != 0) continue;  // a crash may leave two records
     add_lookups(inode, lookups);
-    if (meta::may_be_directory(inode) || client::is_in_snapshot(inode)) continue;
+    if (client::is_in_snapshot(inode)) continue;
     KernelInode& known = row(inode);
+    if (!CFS_MUTANT(fuse_trusts_inherited_mode)) known.permissions.inherit();
+    if (meta::may_be_directory(inode)) continue;
     known.pages.on_fill();
     known.pages.retain(std::nullopt);
     const std::optional<client::OpenFileState> file = client_.open_file(inode);

@@ -178,10 +178,11 @@ class KernelPermissions {
   enum class State : u8 {
     unknown,  // only a previous process has given them, if any
     applied,
-    in_doubt,  // another mount has changed them, and Linux may have ignored each reply since
-    withheld,  // likewise, and the mount has itself voided those replies
+    inherited,  // a previous process has given them, and Linux may have ignored this one's first replies
+    in_doubt,   // another mount has changed them, and Linux may have ignored each reply since
+    withheld,   // likewise, and the mount has itself voided those replies
   };
-  bool are_in_doubt() const { return state_ == State::in_doubt || are_withheld(); }
+  bool are_in_doubt() const { return state_ >= State::inherited; }
   bool are_withheld() const { return state_ == State::withheld; }
   const std::optional<Ownership>& last_given() const { return given_; }
   bool differ_from(const Ownership& ownership) const { return given_ && !given_->grants_alike(ownership); }
@@ -195,14 +196,17 @@ class KernelPermissions {
   void on_reply(const Ownership& ownership, bool is_own, u32 thread, runtime::Instant now) {
     if (are_withheld() && !is_own) return;
     if (given_ && given_->uid != ownership.uid) {
-      new_owner_until_ = now + std::chrono::seconds(2);
+      new_owner_until_ = now + kOvertakenFor;
       new_owner_thread_ = thread;
     }
     if (differ_from(ownership) && !is_own) doubt();
-    if (state_ == State::unknown) state_ = State::applied;
+    if (!given_) first_given_ = now;
+    if (state_ == State::unknown || (state_ == State::inherited && now > first_given_ + kOvertakenFor))
+      state_ = State::applied;
     given_ = ownership;
   }
   void on_inode_locked() { new_owner_until_ = {}; }  // later requests are checked after this one
+  void inherit() { state_ = State::inherited; }
   void doubt() { state_ = State::in_doubt; }
   void set_withheld(bool is_withheld) {
     if (is_withheld || are_withheld()) state_ = is_withheld ? State::withheld : State::in_doubt;
@@ -213,8 +217,11 @@ class KernelPermissions {
   }
 
  private:
+  // How long after a reply a call may still arrive that Linux has checked without it.
+  static constexpr runtime::Duration kOvertakenFor = std::chrono::seconds(2);
+
   std::optional<Ownership> given_;
-  runtime::Instant new_owner_until_{};
+  runtime::Instant first_given_{}, new_owner_until_{};
   u32 new_owner_thread_ = 0;
   State state_ = State::unknown;
 };

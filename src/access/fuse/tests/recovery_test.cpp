@@ -20,7 +20,8 @@ class FuseRecoveryTest : public FuseSessionTest {
     running_.reset();
   }
   void start(runtime::Duration isolate_for) {
-    SessionOptions options{.isolate_for = isolate_for};
+    SessionOptions options = options_;
+    options.isolate_for = isolate_for;
     options.records = std::make_shared<client::RecordStore>(client::RecordMemory{*memory_, memory_});
     fs_ = cluster_.mount(node_, {.names = client::NameSync::fast, .records = options.records});
     ASSERT_TRUE(sim::run(world_, node_, fs_->start()).value());
@@ -141,6 +142,22 @@ TEST_F(FuseRecoveryTest, TheKernelDropsTheAttributesThatTheDeadProcessGaveIt) {
     return notice.error == int{FUSE_NOTIFY_INVAL_INODE} &&
            notice.as<fuse_notify_inval_inode_out>().ino == file.node;
   }));
+}
+
+// The invalidation after the restart may have overtaken the GETATTR, whose reply Linux then ignores.
+TEST_F(FuseRecoveryTest, TheMountChecksAnInheritedDirectoryUntilALaterReply) {
+  const u64 directory = ask(FUSE_MKDIR, FUSE_ROOT_ID, bytes_of(fuse_mkdir_in{.mode = 0700}) + name("private"))
+                            .as<fuse_entry_out>()
+                            .nodeid;
+  options_.kernel_checks_permissions = true;
+  options_.identity_of = [this](u32) { return ThreadIdentity{{uid_, 100, {}}, false, "test"}; };
+  crash();
+  uid_ = 2000;
+  for (const bool is_checked : {true, false}) {
+    world_.run_for(5s);
+    ASSERT_EQ(ask(FUSE_GETATTR, directory, bytes_of(fuse_getattr_in{})).error, 0);
+    EXPECT_EQ(ask(FUSE_LOOKUP, directory, name("file")).error == -ESTALE, is_checked);
+  }
 }
 
 TEST_F(FuseRecoveryTest, AMappingsStoresAreMergedAfterCrashes) {

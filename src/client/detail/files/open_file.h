@@ -24,9 +24,11 @@ namespace claudefs::client {
 struct Failures {
   u64 count = 0;
   Error last;
-  u64 recorded = 0;  // the count in the records of the handles
+  u64 recorded = 0;            // the count in the records of the handles
+  bool is_unreported = false;  // no program has been told of `last`
   void add(Error error) {
     ++count;
+    is_unreported = true;
     last = std::move(error);
   }
 };

@@ -172,12 +172,15 @@ const ExtentCache* OpenFiles::closed_extents(const Inode& inode) const {
   return kept != nullptr && kept->version() == inode.data_version ? kept : nullptr;
 }
 
-Result<void> OpenFiles::take_failure(HandleId handle) {
+Result<void> OpenFiles::take_failure(HandleId handle, bool is_fsync) {
   TRY_ASSIGN(Handle* const found, find_handle(handle));
-  if (found->failures_seen == found->file->failures.count) return {};
-  found->failures_seen = found->file->failures.count;
+  Failures& failures = found->file->failures;
+  const bool is_first_report = (is_fsync || found->flags.write) &&
+                               std::exchange(failures.is_unreported, false) &&
+                               !CFS_MUTANT(client_new_handle_misses_failure);
+  if (std::exchange(found->failures_seen, failures.count) == failures.count && !is_first_report) return {};
   common_.recorder.handle_changed(handle);
-  return fail(found->file->failures.last);
+  return fail(failures.last);
 }
 
 void OpenFiles::forget_session() {

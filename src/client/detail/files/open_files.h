@@ -48,8 +48,10 @@ class OpenFiles {
   void keep_extents(const Inode& inode, std::vector<meta::Extent> extents);
   // What is known of the extents of a file that is not open, at this data version. Null: nothing.
   const ExtentCache* closed_extents(const Inode& inode) const;
-  Result<void> take_failure(HandleId handle);  // returns each failure once per handle
-  void drop_what_is_not_committed();           // it is lost with the session or the volume
+  // Returns each failure once per handle. As in Linux, a writer or an fsync also gets one from before its
+  // open if nobody has been told of it.
+  Result<void> take_failure(HandleId handle, bool is_fsync = false);
+  void drop_what_is_not_committed();  // it is lost with the session or the volume
   // Instead of that: moves what the files have buffered under the expired session to `pending`.
   void take_buffers(SessionId expired, Pending& pending);
   // The file is not as programs were told. Its handles report `error`, and what is cached of it is dropped.

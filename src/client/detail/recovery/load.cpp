@@ -37,6 +37,7 @@ void restore_file_handle(State& state, const SavedHandle& saved) {
   handle.close_failure = saved.close_failure.error();
   if (const std::optional<Error> unreported = saved.unreported.error()) {
     handle.file->failures.last = *unreported;
+    handle.file->failures.is_unreported |= file.write;
     --handle.failures_seen;  // any difference counts
   }
 }
