@@ -171,12 +171,6 @@ void collect(const access::nfs::GatewayStats& stats, admin::MetricSet& set) {
           stats.main_calls);
 }
 
-Result<net::Credentials> issue_for_page(const NfsOptions& options) {
-  const std::string& address = options.metrics.address;
-  return net::Authority::of(options.spec.id, options.spec.secret)
-      .issue_for_hosts({address.substr(0, address.rfind(':')), host_name(), "localhost"});
-}
-
 u16 port_of(const std::string& address) {
   return static_cast<u16>(std::strtoul(address.c_str() + address.rfind(':') + 1, nullptr, 10));
 }
@@ -251,7 +245,8 @@ Task<Result<void>> serve_nfs(runtime::Reactor& reactor, NfsOptions options) {
     collect(gateway->stats(), set);
     collect_transport(env, set);
   };
-  MetricsPage metrics({env, collect_all, "", [&] { return issue_for_page(options); }, true});
+  MetricsPage metrics(
+      {env, collect_all, "", [&] { return issue_for_page(options.spec, options.metrics); }, true});
   Result<void> outcome = co_await metrics.apply(options.metrics).result();
   if (outcome && !options.state.empty()) outcome = co_await gateway->recover_locks(options.state).result();
   if (outcome) {

@@ -205,11 +205,7 @@ runtime::Task<Result<void>> serve_s3_volumes(runtime::Reactor& reactor, const S3
     gateway->collect(set);
     collect_transport(env, set);
   };
-  const auto issue = [&options] {
-    const std::string& address = options.metrics.address;
-    return net::Authority::of(options.spec.id, options.spec.secret)
-        .issue_for_hosts({address.substr(0, address.rfind(':')), host_name(), "localhost"});
-  };
+  const auto issue = [&options] { return issue_for_page(options.spec, options.metrics); };
   MetricsPage metrics({env, collect, "", issue, true});
   const Result<void> outcome = co_await listen_for_s3(reactor, options, *gateway, volumes, metrics).result();
   co_await metrics.stop();

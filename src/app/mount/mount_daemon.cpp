@@ -129,10 +129,10 @@ runtime::Task<void> start_client(Mount& mount) {
   source.seeds.resize(1);
   // The client would skip another cluster's address, and mount the cluster file's cluster under that name.
   if (std::ranges::count(addresses_of(source.spec), source.seeds.front()) == 0) {
-    const Result<void> found = co_await ask_shards(mount.reactor.env(), source, {}, {}).result();
-    const Errc code =
-        found ? Errc::ok : found.error().code;  // TLS refuses before the handshake names the cluster
-    if (code == Errc::wrong_cluster || code == Errc::access_denied) co_return (void) mount.started.set(found);
+    const Result<void> found = co_await ask_shards(mount.reactor.env(), source, {}, {}, 0s).result();
+    // TLS refuses before the handshake names the cluster.
+    if (!found && (found.error().code == Errc::wrong_cluster || found.error().code == Errc::access_denied))
+      co_return (void) mount.started.set(found);
   }
   mount.started.set(co_await mount.client->start().result());
 }

@@ -23,16 +23,6 @@ using namespace std::chrono_literals;
 // until somebody interrupts them.
 constexpr runtime::Duration kForever = std::chrono::hours(24 * 365);
 
-Result<net::Credentials> issue_for_page(const MountDaemonOptions& options) {
-  if (options.spec.enrolled)
-    return fail(Errc::invalid_argument,
-                "metrics-tls: only nodes can make a certificate for the page; give metrics-certificate and "
-                "metrics-key");
-  const std::string& address = options.metrics.address;
-  return net::Authority::of(options.spec.id, options.spec.secret)
-      .issue_for_hosts({address.substr(0, address.rfind(':')), host_name(), "localhost"});
-}
-
 void collect_mount(const Mount& mount, admin::MetricSet& set) {
   collect_client(*mount.client, mount.session ? mount.session->stats() : access::fuse::SessionStats(),
                  mount.disk_cache ? std::optional(mount.disk_cache->stats()) : std::nullopt, set);
@@ -107,7 +97,7 @@ MountRecovery::Status recovery_status(const Mount& mount) {
 MetricsPage::Parts metrics_parts(Mount& mount) {
   // Several mounts on one machine are normal.
   return {mount.reactor.env(), std::bind_front(collect_mount, std::cref(mount)), "",
-          [&mount] { return issue_for_page(mount.options); }, true};
+          [&mount] { return issue_for_page(mount.options.spec, mount.options.metrics); }, true};
 }
 
 void save_options(Mount& mount) {

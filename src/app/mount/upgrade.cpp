@@ -111,8 +111,8 @@ void accept_upgrade(const HeldDescriptors& held, const std::string& mount_point,
 
 // The query has no effect. It bears the session, because the rights of a new certificate may not cover that.
 runtime::Task<Result<void>> ask_shards(runtime::Env& env, MountDaemonOptions options, SessionId session,
-                                       std::set<ShardId> shards) {
-  const ClusterClient cluster = connect_cluster(env, options.spec, options.seeds, std::chrono::seconds(5));
+                                       std::set<ShardId> shards, runtime::Duration patience) {
+  const ClusterClient cluster = connect_cluster(env, options.spec, options.seeds, patience);
   Result<void> outcome = co_await cluster.router->refresh().result();
   for (auto shard = shards.begin(); outcome && shard != shards.end(); ++shard) {
     const meta::GetAttributes query(InodeId::make({}, *shard, 0));
@@ -128,7 +128,7 @@ runtime::Task<Result<void>> ask_shards(runtime::Env& env, MountDaemonOptions opt
 Result<void> try_cluster(const MountDaemonOptions& options, SessionId session, std::set<ShardId> shards) {
   shards.insert(ShardId{0});
   const auto ask = [&](runtime::Reactor& reactor) {
-    return ask_shards(reactor.env(), options, session, shards);
+    return ask_shards(reactor.env(), options, session, shards, std::chrono::seconds(5));
   };
   return run_on_reactor(ask, {.reactors = 1});
 }

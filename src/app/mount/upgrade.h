@@ -40,7 +40,7 @@ Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted, unsigned 
                                  const OptionsFromSaved& options_from);
 // Gets the map from the seeds, and asks these shards. The second also asks shard 0, and blocks.
 runtime::Task<Result<void>> ask_shards(runtime::Env& env, MountDaemonOptions options, SessionId session,
-                                       std::set<ShardId> shards);
+                                       std::set<ShardId> shards, runtime::Duration patience);
 Result<void> try_cluster(const MountDaemonOptions& options, SessionId session, std::set<ShardId> shards);
 // older_releases.cpp: if the answer has come with /dev/fuse.
 Result<TakenMount> take_older_mount(int connection, const Buffer& answer, int device,

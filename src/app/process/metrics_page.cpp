@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "app/process/process.h"
+#include "bootstrap/host.h"
 #include "bootstrap/user_file.h"
 
 namespace claudefs::app {
@@ -47,6 +48,15 @@ Result<admin::MetricsAccess> access_of(const MetricsOptions& options,
 }
 
 }  // namespace
+
+Result<net::Credentials> issue_for_page(const cluster::ClusterSpec& spec, const MetricsOptions& options) {
+  if (spec.enrolled)
+    return fail(Errc::invalid_argument,
+                "metrics-tls: only nodes can make a certificate for the page; give metrics-certificate and "
+                "metrics-key");
+  return net::Authority::of(spec.id, spec.secret)
+      .issue_for_hosts({options.address.substr(0, options.address.rfind(':')), host_name(), "localhost"});
+}
 
 runtime::Task<Result<void>> MetricsPage::apply(MetricsOptions options) {
   if (options.address.empty()) options.address = parts_.default_address;

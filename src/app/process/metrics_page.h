@@ -8,6 +8,7 @@
 
 #include "admin/metrics.h"
 #include "base/fields.h"
+#include "cluster/spec.h"
 #include "net/certificates.h"
 
 namespace claudefs::app {
@@ -23,6 +24,9 @@ struct MetricsOptions {
   }
   bool is_guarded() const { return tls || !token_file.empty(); }
 };
+
+// MetricsPage::Parts::issue of a mount or gateway.
+Result<net::Credentials> issue_for_page(const cluster::ClusterSpec& spec, const MetricsOptions& options);
 
 class MetricsPage {
  public:
