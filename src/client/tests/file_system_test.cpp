@@ -510,6 +510,31 @@ TEST_F(FileSystemTest, ALossThatNobodyWasToldOfReachesALaterHandle) {
   ASSERT_TRUE(run(fs->stop()));
 }
 
+TEST_F(FileSystemTest, ALossThatNobodyButACloseHasReportedFailsOneFsync) {
+  auto fs = mount();
+  const InodeId file = run(fs->create_file(named("f"), {})).value().inode.id;
+  const auto open = [&](OpenFlags flags) { return run(fs->open(file, flags)).value().handle; };
+  const auto lose_a_write = [&] {
+    const HandleId writer = open(kReadWrite);
+    cluster_.router.fail_kind[meta::CommitWrite::kKind] = {Errc::no_space, 1};
+    EXPECT_TRUE(run(fs->write(writer, 0, Buffer::copy_of("lost"))));
+    return writer;
+  };
+  HandleId writer = lose_a_write();
+  EXPECT_FALSE(run(fs->flush_inherited(writer)));
+  EXPECT_FALSE(run(fs->fsync(open({}))));
+  EXPECT_TRUE(run(fs->fsync(open({}))));
+  writer = lose_a_write();
+  EXPECT_FALSE(run(fs->flush_inherited(writer)));
+  EXPECT_FALSE(run(fs->fsync(writer)));
+  EXPECT_TRUE(run(fs->fsync(writer)));
+  EXPECT_FALSE(run(fs->release(lose_a_write())));
+  EXPECT_FALSE(run(fs->fsync(open({}))));
+  EXPECT_FALSE(run(fs->release(lose_a_write())));
+  EXPECT_TRUE(run(fs->fsync(open({.write = true, .truncate = true})))) << "the file is written anew";
+  ASSERT_TRUE(run(fs->stop()));
+}
+
 TEST_F(FileSystemTest, AWriteSurvivesAnOutage) {
   auto fs = mount();
   const Opened opened = run(fs->create_file(named("f"), kReadWrite)).value();

@@ -210,6 +210,18 @@ TEST_P(QuotaTest, clients_that_buffer_share_what_is_left) {
   EXPECT_LE(used().bytes, static_cast<i64>(1_MiB));
 }
 
+TEST_P(QuotaTest, bytes_from_before_a_limit_are_kept_however_late_their_commit_is) {
+  const Opened file = create(a, "f", kAlice);
+  ASSERT_EQ(fsync(a, file.handle), Errc::ok);
+  a.chunks->delay = 15s;
+  ASSERT_EQ(write(a, file.handle, 0, 300'000), Errc::ok);
+  limit(4096);
+  EXPECT_EQ(fsync(a, file.handle), Errc::ok);
+  EXPECT_EQ(cluster.run(b, b.fs->get_attributes(file.inode.id))->size, 300'000u);
+  EXPECT_GE(used().bytes, 300'000);
+  EXPECT_EQ(write(a, file.handle, 300'000, 100'000), Errc::quota_exceeded);
+}
+
 // While the write waits for room in the quota, its session ends and another client writes.
 TEST_P(QuotaTest, a_write_that_outlives_its_session_asks_for_the_lease_anew) {
   const Opened file = create(a, "f", kAlice);

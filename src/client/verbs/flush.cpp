@@ -36,6 +36,7 @@ Task<Result<void>> FileSystem::flush_inherited(HandleId handle) {
   Handle* const found = co_await state_->files.find_handle(handle);
   if (!flushed && found->flags.write && !is_retried(flushed.error())) {
     found->close_failure = flushed.error();
+    state_->files.keep_for_fsync(found->file->id(), flushed.error());
     state_->recorder.handle_changed(handle);
   }
   if (found->close_failure) co_return fail(*found->close_failure);
@@ -44,13 +45,12 @@ Task<Result<void>> FileSystem::flush_inherited(HandleId handle) {
 
 Task<Result<void>> FileSystem::fsync(HandleId handle) {
   const auto timer = state_->gate.timer();
-  co_await write_back(*state_, handle, FlushMode::awaited);
+  Result<void> flushed = co_await write_back(*state_, handle, FlushMode::awaited).result();
   const FilePtr file = co_await state_->files.file_of(handle);
-  const Result<void> flushed = co_await state_->held.flush(file->id()).result();
+  if (flushed) flushed = co_await state_->held.flush(file->id()).result();
   Result<void> failure = state_->files.take_failure(handle, true);
-  if (!failure) co_return failure;
   Handle* const found = co_await state_->files.find_handle(handle);
-  if (!found->close_failure) co_return flushed;
+  if (!found->close_failure) co_return failure ? flushed : failure;
   state_->recorder.handle_changed(handle);
   co_return fail(*std::exchange(found->close_failure, std::nullopt));
 }

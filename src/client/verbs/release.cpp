@@ -12,6 +12,7 @@ Task<Result<void>> FileSystem::release(HandleId handle) {
   if (holds_share(state, handle)) co_await release_share(state, handle);
   Handle* const found = co_await state.files.find_handle(handle);
   const FilePtr file = found->file;
+  const bool is_writer = found->flags.write;
   state.purge_guard.begin_close(file->id());
   found->unlocking.insert(found->lock_owners.begin(), found->lock_owners.end());
   co_await release_locks(&state.session, file, take_lock_owners(handle, *found));
@@ -22,6 +23,7 @@ Task<Result<void>> FileSystem::release(HandleId handle) {
     (void)co_await state.write_back.flush(file).result();
   if (file->handles == 1 && file->quota.may_be_there) co_await state.write_back.release_quota(file);
   Result<void> failure = state.files.take_failure(handle);
+  if (!failure && is_writer && !file->is_dirty()) state.files.keep_for_fsync(file->id(), failure.error());
   state.files.remove_handle(handle);
   state.purge_guard.end_close(file->id());
   state.slices.after_close(file->id());

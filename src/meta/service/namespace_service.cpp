@@ -71,6 +71,12 @@ void background(ShardService& service, const std::shared_ptr<T>& own,
   service.add_leader_task([own, task](ShardId shard, Term term) { return (own.get()->*task)(shard, term); });
 }
 
+// A restore replaces the counter from which these numbers were taken.
+runtime::Task<void> drop_inodes_ahead(std::shared_ptr<NamespaceService> own, ShardId shard, Term) {
+  own->inodes_ahead(shard) = {};
+  co_return;
+}
+
 }  // namespace
 
 void register_namespace(ShardService& service, TrashPolicy trash, SplitPolicy split) {
@@ -79,6 +85,7 @@ void register_namespace(ShardService& service, TrashPolicy trash, SplitPolicy sp
   service.add_alert_source([&service](std::vector<cluster::Alert>& alerts) {
     if (service.leads(ShardId{0})) add_export_alerts(service.machine(ShardId{0})->reader(), alerts);
   });
+  service.add_leader_task(std::bind_front(drop_inodes_ahead, own));
   background(service, own, &NamespaceService::format);
   background(service, own, &NamespaceService::clean_up);
   background(service, own, &NamespaceService::resolve_prepared);

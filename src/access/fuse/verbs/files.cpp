@@ -155,8 +155,8 @@ Task<Result<Reply>> release(Context& context, Request request) {
   if (context.passthrough) context.passthrough->release(handle);
   Result<void> released = co_await context.fs.release(handle).result();
   context.kernel.after_release(request.node());
-  // Linux ignores this reply, and mapped pages may have been written after the last close.
-  if (!released && (in.flags & O_ACCMODE) == O_RDWR) context.fs.report_at_sync(released.error());
+  // Linux ignores this reply, and a write-back may have failed after the last close.
+  if (!released && (in.flags & O_ACCMODE) != O_RDONLY) context.fs.report_at_sync(released.error());
   co_await std::move(released);
   co_return Reply{};
 }

@@ -59,12 +59,17 @@ Task<Result<void>> OpenFiles::sync(client::FileSystem& files, InodeId inode) {
 
 Task<Result<void>> OpenFiles::sync(std::shared_ptr<Entry> entry) {
   const Use use(*this, entry);
-  const Result<void> synced = co_await entry->key.files->fsync(entry->handle).result();
+  const Result<void> synced = co_await sync_write(*entry->key.files, entry->handle).result();
   const u64 sessions_lost = entry->key.files->lease_stats().sessions_lost;
   const bool with_session = std::exchange(entry->sessions_lost, sessions_lost) != sessions_lost;
-  if (synced) co_return Result<void>();
-  if (!CFS_MUTANT(nfs_loss_keeps_verifier)) ++losses_;
   co_return with_session ? Result<void>() : synced;
+}
+
+// All clients share the handle, which reports a failure once. It may concern the unstable writes of any.
+Task<Result<void>> OpenFiles::sync_write(client::FileSystem& files, client::HandleId handle) {
+  const Result<void> synced = co_await files.fsync(handle).result();
+  if (!synced && !CFS_MUTANT(nfs_loss_keeps_verifier)) ++losses_;
+  co_return synced;
 }
 
 void OpenFiles::rest(Entry& entry) {

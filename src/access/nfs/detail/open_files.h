@@ -60,6 +60,7 @@ class OpenFiles {
   // Makes durable what was written to the file. What went with a session of the client library counts as a
   // loss, and is no error: who wrote it still has it.
   runtime::Task<Result<void>> sync(client::FileSystem& files, InodeId inode);
+  runtime::Task<Result<void>> sync_write(client::FileSystem& files, client::HandleId handle);  // a stable one
   // Closes what nobody has used for a while; all of it, if nobody is to use it again.
   runtime::Task<void> close_idle(bool all = false);
   // How often written content was lost. Clients that have not committed theirs must write it again.

@@ -115,6 +115,19 @@ TEST_F(Nfs3Test, a_commit_has_the_verifier_of_the_writes) {
   EXPECT_EQ(read_xdr<v3::Verifier>(in), verifier);
 }
 
+TEST_F(Nfs3Test, a_loss_that_a_stable_write_reports_changes_the_verifier) {
+  constexpr u32 kFileSync = 2;
+  const Buffer file = created("a");
+  ASSERT_EQ(write(file, 0, std::string(50'000, 'x')), Status::ok);
+  cluster.chunks->store_failure = Errc::io_error;
+  EXPECT_NE(write(file, 50'000, "of another client", kFileSync), Status::ok);
+  cluster.chunks->store_failure.reset();
+  XdrReader in = ask(kCommit, file, u64{0}, u32{0});
+  EXPECT_EQ(status(in), Status::ok);
+  (void)read_xdr<v3::BeforeAndAfter>(in);
+  EXPECT_NE(read_xdr<v3::Verifier>(in), verifier);
+}
+
 TEST_F(Nfs3Test, a_change_that_comes_twice_is_done_once) {
   created("a");
   XdrWriter arguments;

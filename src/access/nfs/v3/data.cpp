@@ -47,7 +47,7 @@ Told write(Context& context, Asked<Write> asked) {
     co_await target.files().write(open.handle(), asked.args.offset, asked.args.data.slice(0, length));
   context.open.traffic.written += length;
   const bool durable = asked.args.stable != Stable::unstable;
-  if (durable) co_await target.files().fsync(open.handle());
+  if (durable) co_await context.open.sync_write(target.files(), open.handle());
   XdrWriter out = success();
   out.put(co_await changed(target.share, target.inode.id));
   out.put(static_cast<u32>(length));

@@ -123,7 +123,7 @@ Done write(Compound& c) {
   if (!data.empty()) co_await file.target.files().write(file.handle(), offset, data);
   c.context.open.traffic.written += data.size();
   c.sample.bytes = data.size();
-  if (stable != kUnstable) co_await file.target.files().fsync(file.handle());
+  if (stable != kUnstable) co_await c.context.open.sync_write(file.target.files(), file.handle());
   c.out.put(static_cast<u32>(data.size()));
   c.out.put(stable == kUnstable ? u32{kUnstable} : u32{kFileSync});
   c.out.put(detail::verifier_of(verifier));

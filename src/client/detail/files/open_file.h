@@ -26,9 +26,9 @@ struct Failures {
   Error last;
   u64 recorded = 0;            // the count in the records of the handles
   bool is_unreported = false;  // no program has been told of `last`
-  void add(Error error) {
+  void add(Error error, bool is_loss = true) {
     ++count;
-    is_unreported = true;
+    is_unreported |= is_loss;
     last = std::move(error);
   }
 };

@@ -35,8 +35,8 @@ bool OpenFiles::divert_stale_pages(OpenFile& file, u64 offset, const Buffer& pag
   return true;
 }
 
-void OpenFiles::add_failure(OpenFile& file, const Error& error) {
-  file.failures.add(error);
+void OpenFiles::add_failure(OpenFile& file, const Error& error, bool is_loss) {
+  file.failures.add(error, is_loss);
   common_.recorder.file_changed(file.id());
 }
 
@@ -79,6 +79,7 @@ Handle& OpenFiles::adopt_handle(HandleId handle, const Inode& inode, OpenFlags f
   } else {
     file->learn(inode);
   }
+  if (flags.truncate) closed_failures_.erase(inode.id);
   ++file->handles;
   common_.recorder.handle_changed(handle);
   if (flags.write) common_.recorder.file_changed(inode.id);
@@ -178,7 +179,12 @@ Result<void> OpenFiles::take_failure(HandleId handle, bool is_fsync) {
   const bool is_first_report = (is_fsync || found->flags.write) &&
                                std::exchange(failures.is_unreported, false) &&
                                !CFS_MUTANT(client_new_handle_misses_failure);
-  if (std::exchange(found->failures_seen, failures.count) == failures.count && !is_first_report) return {};
+  Result<void> out;
+  if (const Error* const kept = is_fsync ? closed_failures_.find(found->file->id()) : nullptr) {
+    if (!CFS_MUTANT(client_new_handle_misses_failure)) out = fail(*kept);
+    closed_failures_.erase(found->file->id());
+  }
+  if (std::exchange(found->failures_seen, failures.count) == failures.count && !is_first_report) return out;
   common_.recorder.handle_changed(handle);
   return fail(failures.last);
 }

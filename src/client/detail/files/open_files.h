@@ -51,6 +51,8 @@ class OpenFiles {
   // Returns each failure once per handle. As in Linux, a writer or an fsync also gets one from before its
   // open if nobody has been told of it.
   Result<void> take_failure(HandleId handle, bool is_fsync = false);
+  // The result of a close is often unseen, as at an exit or exec. So the file's next fsync fails too.
+  void keep_for_fsync(InodeId inode, const Error& failure) { closed_failures_.put(inode, failure, 1); }
   void drop_what_is_not_committed();  // it is lost with the session or the volume
   // Instead of that: moves what the files have buffered under the expired session to `pending`.
   void take_buffers(SessionId expired, Pending& pending);
@@ -58,7 +60,7 @@ class OpenFiles {
   void fail_file(OpenFile& file, const Error& error);
 
   bool divert_stale_pages(OpenFile& file, u64 offset, const Buffer& pages);  // false: they are current
-  void add_failure(OpenFile& file, const Error& error);
+  void add_failure(OpenFile& file, const Error& error, bool is_loss = true);
   void drop_flushing(OpenFile& file);
 
   // Takes an inode from the answer to a question asked at `started`. Returns it as this client shows it, or a
@@ -98,6 +100,7 @@ class OpenFiles {
   // Of files that were closed. Who reads what it has just written, or opens a file for each piece, need not
   // ask.
   Lru<InodeId, ExtentCache> closed_extents_{16_MiB};
+  Lru<InodeId, Error> closed_failures_{65'536};
   std::map<HandleId, Handle> handles_;
   u64 last_handle_ = 0;
   u64 dirty_bytes_ = 0;

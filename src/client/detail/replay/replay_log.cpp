@@ -91,7 +91,8 @@ void ReplayLog::add(Pending pending, const std::set<InDoubt>& applied) {
   }
   const std::size_t queued = changes_.size();
   while (!pending.buffers.empty()) add_buffer_of(pending.buffers.begin()->first);
-  for (std::size_t i = queued; i < changes_.size(); ++i) changes_[i].is_unordered = true;
+  for (std::size_t i = CFS_MUTANT(replay_reorders_queue) ? 0 : queued; i < changes_.size(); ++i)
+    changes_[i].is_unordered = true;
 }
 
 void ReplayLog::add_buffer(InodeId file, PendingBuffer buffer, bool request_applied) {
@@ -207,7 +208,7 @@ bool ReplayLog::has_change_of(InodeId inode) const {
 }
 
 std::size_t ReplayLog::bring_forward(const std::set<InodeId>& files, Recorder& recorder) {
-  if (files.empty()) return 0;
+  if (files.empty() || CFS_MUTANT(replay_keeps_recalled_file_last)) return 0;
   const auto is_wanted = [&](const PendingChange& change) { return files.contains(change.inodes.front()); };
   const std::ranges::subrange free(changes_.begin(),
                                    std::ranges::find(changes_, false, &PendingChange::is_unordered));

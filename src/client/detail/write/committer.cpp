@@ -46,6 +46,14 @@ meta::TimedWrite commit_of(const OpenFile& file, const CommitPart& part, const d
   return commit;
 }
 
+// A program was told that these bytes are written, so no limit that has come since may refuse them. A new
+// owner must have room, though.
+bool is_accepted(const OpenFile& file, const std::vector<meta::SetAttributes>& then) {
+  const auto changes_owner = [](const meta::SetAttributes& change) { return change.uid || change.gid; };
+  return !file.write_back.is_one_write && std::ranges::none_of(then, changes_owner) &&
+         !CFS_MUTANT(client_quota_drops_accepted_bytes);
+}
+
 // Programs often read what they have just written, and Linux drops the pages of a file when it changes. A
 // large file would push out what was fetched ahead for readers.
 void cache_if_small(data::ChunkIo& io, u64 file_size, const CommitPart& part,
@@ -197,6 +205,7 @@ Task<Result<data::StoredChunks>> Committer::store(FilePtr file, CommitPart& part
 // Stores the chunks, then commits. Repeats both if the chunks' pins had run out before the commit.
 Task<Result<void>> Committer::commit_part(FilePtr file, CommitPart& part,
                                           std::vector<meta::SetAttributes> then) {
+  bool exceeds_quota = false;
   for (int attempt = 1;; ++attempt) {
     Result<data::StoredChunks> tried = co_await store(file, part).result();
     // Its close has succeeded, so no program would hear of the error. The metadata has space of its own.
@@ -212,6 +221,7 @@ Task<Result<void>> Committer::commit_part(FilePtr file, CommitPart& part,
       co_return Result<void>();
     }
     meta::TimedWrite commit = commit_of(*file, part, stored, then);
+    commit.set_aside |= exceeds_quota;
     if (!files_.owns_flushing(*file)) co_return fail(session_.expired_error());
     if (!stored.chunks.empty())
       cache_if_small(*session_.chunk_io(), files_.visible(*file).size, part, stored);
@@ -248,7 +258,10 @@ Task<Result<void>> Committer::commit_part(FilePtr file, CommitPart& part,
       co_return Result<void>();
     }
     const bool is_late = reply.error().code == Errc::conflict && !stored.chunks.empty();
-    if (!is_late || attempt == kStoreAttempts) co_return fail(std::move(reply.error()));
+    if (reply.error().code == Errc::quota_exceeded && is_accepted(*file, then) &&
+        !std::exchange(exceeds_quota, true))
+      continue;
+    if (!is_late || attempt >= kStoreAttempts) co_return fail(std::move(reply.error()));
     CFS_PROBE(client_chunks_stored_again, "the pins of a commit's chunks had ended");
   }
 }

@@ -197,7 +197,7 @@ Task<Result<void>> WriteBack::flush_locked(FilePtr file, FlushMode mode) {
     const bool again = co_await session_.may_try_again(began, error);
     if (file->failures.count != failures) co_return fail(file->failures.last);  // lost with the session
     if (again) continue;
-    if (!file->dirty.empty()) files_.add_failure(*file, error);
+    if (!file->dirty.empty()) files_.add_failure(*file, error, false);
     files_.room().notify_all();
     flush_soon(file);
     co_return done;
