@@ -8,6 +8,7 @@ from typing import Any
 
 Results = dict[str, Any]  # the output of `bench/compare --json`
 PEER = "moosefs+fsync"
+PEERS = ("moosefs+fsync", "cephfs")
 COSTS = ("RPCs", "Raft entries")  # of an operation; their rows are named "ROW: COST"
 HEADLINES = {
     "write a big file, fsync, MB/s, 1 thread": "sequential write",
