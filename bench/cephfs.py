@@ -47,7 +47,8 @@ def configuration(base: Path, fsid: str, ports: list[int]) -> str:
         **{kind: {f"{kind}_data": base / "$name", "public_addr": ADDRESS} for kind in ("mgr", "mds")},
         "mon": {"mon_data": base / "$name"},
         "osd": {"osd_data": base / "$name", "public_addr": ADDRESS, "cluster_addr": ADDRESS,
-                "bluestore_block_size": OSD_BYTES},
+                "bluestore_block_size": OSD_BYTES,
+                "admin_socket": "$name.asok"},  # `ceph tell` needs it; relative, because a socket's path must be short
         **{f"osd.{n}": {"crush_location": f"root=default host=host{n}"} for n in OSDS}}
     return "".join(f"[{name}]\n" + "".join(f"{key} = {value}\n" for key, value in settings.items())
                    for name, settings in sections.items())
@@ -58,7 +59,7 @@ class CephFS:
         for program in PROGRAMS:
             if not shutil.which(program):
                 raise lib.Skip(f"{program} is not installed")
-        self.base = Path(work, "cephfs")
+        self.base = Path(work, "cephfs").absolute()
         self.config = self.base / "ceph.conf"
         self.directory = f"{self.base}.mnt"
         self.environment = {name: value for name, value in os.environ.items() if not name.startswith("CEPH_")}
@@ -79,14 +80,15 @@ class CephFS:
             raise
 
     def run(self, program: str, *words: object) -> str:
-        return str(lib.must([program, "-c", self.config, *words], START_SECONDS, env=self.environment).out)
+        command = [program, "-c", self.config, *words]
+        return str(lib.must(command, START_SECONDS, cwd=self.base, env=self.environment).out)
 
     def spawn(self, name: str, program: str, *words: str) -> subprocess.Popen[bytes]:
         """The process outlasts Ctrl-C, so that mounts can still be removed, but never this program."""
         with open(self.base / f"{name}.out", "ab") as output:
             return subprocess.Popen(["setpriv", "--pdeathsig=KILL", program, "-c", str(self.config), "-f", *words],
                                     stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=self.environment,
-                                    start_new_session=True)
+                                    cwd=self.base, start_new_session=True)
 
     def check_running(self, name: str, process: subprocess.Popen[bytes]) -> None:
         if process.poll() is not None:  # no lib.Failure, which lib.wait_for would retry
@@ -120,7 +122,7 @@ class CephFS:
         self.start_daemon(f"osd.{n}")
 
     def create_file_system(self) -> None:
-        self.wait_for("three OSDs", lambda status: status["osdmap"]["num_up_osds"] == len(OSDS))
+        self.wait_for("three OSDs", lambda status: int(status["osdmap"]["num_up_osds"]) == len(OSDS))
         for pool in POOLS:
             self.run("ceph", "osd", "pool", "create", pool, PLACEMENT_GROUPS)
         self.run("ceph", "fs", "new", "bench", *POOLS)

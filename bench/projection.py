@@ -53,3 +53,11 @@ def table(counts: dict[str, float]) -> str:
         row("seconds until a restarted node is healthy", "60", restart_seconds(counts), is_time=True),
         row("hours to rebuild a node, idle", "2", rebuild_hours(counts, IDLE_REPAIR_RATE), is_time=True),
         row("the same beside clients", "2", rebuild_hours(counts, BUSY_REPAIR_RATE), is_time=True)])
+
+
+def ceilings(counts: dict[str, float]) -> str:
+    """For the README."""
+    return report.wrap(f"**Projections, not measurements:** a node with {CORES} cores and {DRIVES} drives would store "
+                       f"up to {min(store_rates(counts).values()):.0f} GB/s, and a cluster of {NODES} would serve "
+                       f"about {round(min(mounts(counts).values()), -2):,.0f} mounts. "
+                       "[Sizing](docs/sizing.md#large-nodes) has the assumptions.")

@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 Results = dict[str, Any]  # the output of `bench/compare --json`
-PEER = "moosefs+fsync"
 PEERS = ("moosefs+fsync", "cephfs")
 COSTS = ("RPCs", "Raft entries")  # of an operation; their rows are named "ROW: COST"
 HEADLINES = {
@@ -27,6 +26,24 @@ HEADLINES = {
 
 def number(value: float | None) -> str:
     return "-" if value is None else f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
+
+
+def wrap(text: str) -> str:
+    return textwrap.fill(text, 120, break_on_hyphens=False, break_long_words=False)
+
+
+def rounds(count: int) -> str:
+    return "One round." if count == 1 else f"Medians of {count} rounds."
+
+
+def medians(results: list[Any]) -> Any:
+    """Of rounds whose results have one shape: that shape, with the median of each number."""
+    first = results[0]
+    if isinstance(first, dict):
+        return {key: medians([result[key] for result in results]) for key in first}
+    if isinstance(first, list):
+        return [medians(list(items)) for items in zip(*results, strict=True)]
+    return first if all(result == first for result in results) else statistics.median(results)
 
 
 def table(head: list[str], rows: list[list[str]]) -> str:
@@ -57,20 +74,21 @@ def figures(results: Results, rows: dict[str, str], targets: list[str]) -> str:
 
 
 def preamble(results: Results) -> list[str]:
-    return [textwrap.fill(f"`{results['version']}` on {results['cores']} cores ({results['processor']}). Medians of "
-                          f"{results['runs']} rounds. Sizes: `{results['sizes']}`.", 120, break_on_hyphens=False),
-            *(f"**Failed, and left out:** {failure}." for failure in results["failures"])]
+    others = ", ".join(f"{results['titles'][name]} {version}" for name, version in results["versions"].items())
+    return [wrap(f"`{results['version']}` on {results['cores']} cores ({results['processor']}). Beside it: {others}. "
+                 f"{rounds(results['runs'])} Sizes: `{results['sizes']}`.")]
 
 
 def comparison(results: Results) -> str:
     rows = list(results["medians"]["claudefs"])
     parts = preamble(results)
-    if ratios := {label: ratio for row, label in HEADLINES.items() if (ratio := speedup(results, row, PEER))}:
-        parts.append(plot("Speed relative to MooseFS", list(ratios),
+    for peer in PEERS:
+        ratios = {label: ratio for row, label in headlines(results).items() if (ratio := speedup(results, row, peer))}
+        parts.append(plot(f"Speed relative to {results['titles'][peer]}", list(ratios),
                           [("bar", list(ratios.values())), ("line", [1.0] * len(ratios))], horizontal=True))
     for title, is_parallel in (("One mount", False), ("Four mounts", True)):
         if chosen := {row: row.removeprefix("parallel ") for row in rows if row.startswith("parallel") == is_parallel}:
-            parts += [f"### {title}", figures(results, chosen, ["claudefs", "previous", PEER, "moosefs", "local"])]
+            parts += [f"### {title}", figures(results, chosen, ["claudefs", "previous", *PEERS, "local"])]
     return "\n\n".join(parts)
 
 
@@ -82,7 +100,7 @@ def paired_ratio(results: Results, row: str, other: str) -> float | None:
 
 
 def streams(results: Results) -> str:
-    others = [name for name in ("previous", PEER) if name in results["medians"]]
+    others = [name for name in ("previous", *PEERS) if name in results["medians"]]
     titles = [results["titles"][name] for name in others]
     return "\n\n".join([*preamble(results), table(
         ["", "ClaudeFS", *titles, *(f"ratio to {title}" for title in titles)],
@@ -114,6 +132,34 @@ def shared(results: Results) -> str:
     return "\n\n".join([*preamble(results), *delay, table(["", *columns], rows)])
 
 
+def shared_directories(results: Results) -> str:
+    """`results` is the output of `bench/compare --shared --json`."""
+    calls = {"create": "create a file of 3,901 bytes", "delete": "`unlink` of another mount's file"}
+    ours = results["medians"]["claudefs"]
+    return table(["for each call, from the rows above", *COSTS],
+                 [[label, *(number(ours[f"parallel hard {call}, files/s: {cost}"]) for cost in COSTS)]
+                  for call, label in calls.items()])
+
+
+def page_cache(rows: dict[str, dict[str, float]]) -> str:
+    """`rows` is the output of `bench/page-cache --json`."""
+    labels = {"small": "warm random reads of 4 KiB", "large": "warm random reads of 1 MiB",
+              "insert": "SQLite transactions of one row", "select": "SQLite lookups in one transaction"}
+    return table(["per second", *(f"`{policy}`" for policy in rows["small"])],
+                 [[labels[name], *map(number, rates.values())] for name, rates in rows.items()])
+
+
+def restart(rows: dict[str, dict[str, float]]) -> str:
+    """`rows` is the output of `bench/restart --json`."""
+    return table(["", "median", "base", "ratio"],
+                 [[name, *(number(row[key]) for key in ("this", "base", "ratio"))] for name, row in rows.items()])
+
+
+def scale_counts(rows: dict[str, float]) -> str:
+    """`rows` is the output of `bench/scale --json`."""
+    return table(["", "count"], [[row, number(value)] for row, value in rows.items()])
+
+
 def counts(columns: dict[str, dict[str, float]]) -> str:
     """`columns` is the part `streams` of `bench/cost --json`."""
     labels = [label for label in next(iter(columns.values())) if "CPU" not in label and "/s" not in label]
@@ -129,12 +175,69 @@ def reduction(rows: list[dict[str, Any]]) -> str:
                  [[f"`{row['input']}`", *(f"{row[key] / 1e6:.1f}" for key in columns)] for row in rows])
 
 
+def rates(results: Results) -> list[str]:
+    return [row for row in results["medians"]["claudefs"] if "/s" in row]
+
+
+def headlines(results: Results) -> dict[str, str]:
+    """Adds the worst rate against each peer, so that the selection cannot flatter."""
+    out = {row: f"{label}, {'MB/s' if 'MB/s' in row else 'per second'}" for row, label in HEADLINES.items()}
+    for peer in PEERS:
+        worst = min((speedup(results, row, peer) or math.inf, row) for row in rates(results))[1]
+        out.setdefault(worst, worst.replace("parallel ", "four mounts, "))
+    return out
+
+
+def outcome(results: Results, row: str, peer: str) -> str:
+    """Of a rate. A side wins only if it wins every round, and by 5 % in the medians."""
+    pairs = list(zip(results["samples"]["claudefs"], results["samples"][peer], strict=True))
+    ratio = speedup(results, row, peer) or 1
+    if ratio > 1.05 and all(ours[row] > theirs[row] for ours, theirs in pairs):
+        return "faster"
+    if 1 / ratio > 1.05 and all(ours[row] < theirs[row] for ours, theirs in pairs):
+        return "slower"
+    return "unclear"
+
+
+def verdict(results: Results, row: str, peer: str) -> str:
+    """A loss has the same scale as a win: "5.0× slower" is plainer than 0.2."""
+    word, ratio = outcome(results, row, peer), speedup(results, row, peer) or 1
+    return word if word == "unclear" else f"{max(ratio, 1 / ratio):.1f}× {word}"
+
+
+def tally(results: Results, peer: str) -> str:
+    outcomes = [outcome(results, row, peer) for row in rates(results)]
+    return f"faster than {results['titles'][peer]} in {outcomes.count('faster')} and slower in " \
+           f"{outcomes.count('slower')}"
+
+
 def summary(results: Results) -> str:
-    ours, theirs = (results["medians"].get(name, {}) for name in ("claudefs", PEER))
-    lines = [[f"{label}, {'MB/s' if 'MB/s' in row else 'per second'}", number(ours.get(row)), number(theirs.get(row)),
-              number(speedup(results, row, PEER))] for row, label in HEADLINES.items()]
-    return (f"With default settings, including TLS. Three nodes, the clients and the workload share {results['cores']} "
-            f"cores.\n\n{table(['', 'ClaudeFS', 'MooseFS', 'ratio'], lines)}")
+    titles = [results["titles"][peer] for peer in PEERS]
+    peers = " and ".join(f"{results['titles'][peer]} {results['versions'][peer]}" for peer in PEERS)
+    lines = [[label, *(number(results["medians"][name].get(row)) for name in ("claudefs", *PEERS)),
+              *(verdict(results, row, peer) for peer in PEERS)] for row, label in headlines(results).items()]
+    lines.append(["usable share of raw capacity, by design", "67 %", *["50 %"] * len(PEERS),
+                  *["1.3× more"] * len(PEERS)])
+    return "\n\n".join([
+        wrap(f"`{results['version']}` with default settings, including TLS and 2+1 erasure coding, beside {peers} "
+             f"with two copies, all through FUSE. The servers, the clients and the workload share {results['cores']} "
+             f"cores. {rounds(results['runs'])}"),
+        table(["", "ClaudeFS", *titles, *(f"against {title}" for title in titles)], lines),
+        wrap(f"*Unclear*: the rounds disagree, or the medians are within 5 %. Of all {len(rates(results))} rates in "
+             f"this comparison, ClaudeFS is {'; it is '.join(tally(results, peer) for peer in PEERS)}. It commits "
+             "creates [asynchronously](docs/limits.md#asynchronous-namespace-operations), while the others wait for "
+             "their server.")])
+
+
+def standing(results: Results, peer: str) -> str:
+    """For docs/comparison.md."""
+    lost = [f"- {label}: {verdict(results, row, peer)}" for row, label in headlines(results).items()
+            if outcome(results, row, peer) == "slower"]
+    text = wrap(f"**Only {results['titles'][peer]} was benchmarked against ClaudeFS**, through FUSE and on one machine "
+                f"with {results['cores']} cores. Of {len(rates(results))} "
+                f"[rates](performance.md#throughput-and-metadata-rates), ClaudeFS is {tally(results, peer)}"
+                f"{', including:' if lost else '.'}")
+    return "\n".join([text, *([""] if lost else []), *lost])
 
 
 def scaling(runs: list[dict[str, float]]) -> str:
@@ -148,7 +251,7 @@ def scaling(runs: list[dict[str, float]]) -> str:
              [("line", [run[key] for run in runs]) for key in ("idle_with_clients", "idle_alone")])])
 
 
-def serial_part(results: dict[str, Any]) -> str:
+def serial_part(results: dict[str, Any], round_count: int = 1) -> str:
     """`results` is the output of `bench/serial-part --json`."""
     rows = []
     for name, row in results["rows"].items():
@@ -157,7 +260,7 @@ def serial_part(results: dict[str, Any]) -> str:
         rows.append([name, f"{row['thread']:.2f}", f"{row['shared']:.2f}", cpu, f"{row['cpu_ratio']:.2f}",
                      f"{number(row['ceiling'])} {'GB/s' if is_stream else 'files/s'}"])
     return (f"`{results['version']}` with {results['reactors']} reactors, and {results['processes']} processes on each "
-            f"of {results['mounts']} mounts.\n\n"
+            f"of {results['mounts']} mounts. {rounds(round_count)}\n\n"
             + table(["", "busiest thread", "shared", "CPU", "against 2 reactors", "ceiling (a projection)"], rows))
 
 
