@@ -51,9 +51,9 @@ def table(head: list[str], rows: list[list[str]]) -> str:
     return "\n".join([lines[0], "|---|" + "---:|" * (len(head) - 1), *lines[1:]])
 
 
-def plot(title: str, labels: list[str], series: list[tuple[str, list[float]]], horizontal: bool = False) -> str:
+def plot(title: str, labels: list[str], series: list[tuple[str, list[float]]]) -> str:
     top = math.ceil(max(max(values) for _, values in series))
-    return "\n".join(["```mermaid", "xychart-beta" + " horizontal" * horizontal, f'  title "{title}"',
+    return "\n".join(["```mermaid", "xychart-beta", f'  title "{title}"',
                       f"  x-axis {json.dumps(labels)}", f"  y-axis 0 --> {top}",
                       *(f"  {kind} {[round(value, 2) for value in values]}" for kind, values in series), "```"])
 
@@ -82,10 +82,6 @@ def preamble(results: Results) -> list[str]:
 def comparison(results: Results) -> str:
     rows = list(results["medians"]["claudefs"])
     parts = preamble(results)
-    for peer in PEERS:
-        ratios = {label: ratio for row, label in headlines(results).items() if (ratio := speedup(results, row, peer))}
-        parts.append(plot(f"Speed relative to {results['titles'][peer]}", list(ratios),
-                          [("bar", list(ratios.values())), ("line", [1.0] * len(ratios))], horizontal=True))
     for title, is_parallel in (("One mount", False), ("Four mounts", True)):
         if chosen := {row: row.removeprefix("parallel ") for row in rows if row.startswith("parallel") == is_parallel}:
             parts += [f"### {title}", figures(results, chosen, ["claudefs", "previous", *PEERS, "local"])]
@@ -202,7 +198,8 @@ def outcome(results: Results, row: str, peer: str) -> str:
 def verdict(results: Results, row: str, peer: str) -> str:
     """A loss has the same scale as a win: "5.0× slower" is plainer than 0.2."""
     word, ratio = outcome(results, row, peer), speedup(results, row, peer) or 1
-    return word if word == "unclear" else f"{max(ratio, 1 / ratio):.1f}× {word}"
+    factor = max(ratio, 1 / ratio)
+    return word if word == "unclear" else f"{factor:.{1 if factor < 10 else 0}f}× {word}"
 
 
 def tally(results: Results, peer: str) -> str:
@@ -218,6 +215,8 @@ def summary(results: Results) -> str:
               *(verdict(results, row, peer) for peer in PEERS)] for row, label in headlines(results).items()]
     lines.append(["usable share of raw capacity, by design", "67 %", *["50 %"] * len(PEERS),
                   *["1.3× more"] * len(PEERS)])
+    is_stalled = results["medians"]["cephfs"]["parallel hard delete, files/s"] < 10
+    stalls = " CephFS's deletes in a shared directory [stall](docs/performance.md#method)." if is_stalled else ""
     return "\n\n".join([
         wrap(f"`{results['version']}` with default settings, including TLS and 2+1 erasure coding, beside {peers} "
              f"with two copies, all through FUSE. The servers, the clients and the workload share {results['cores']} "
@@ -226,7 +225,7 @@ def summary(results: Results) -> str:
         wrap(f"*Unclear*: the rounds disagree, or the medians are within 5 %. Of all {len(rates(results))} rates in "
              f"this comparison, ClaudeFS is {'; it is '.join(tally(results, peer) for peer in PEERS)}. It commits "
              "creates [asynchronously](docs/limits.md#asynchronous-namespace-operations), while the others wait for "
-             "their server.")])
+             f"their server.{stalls}")])
 
 
 def standing(results: Results, peer: str) -> str:
