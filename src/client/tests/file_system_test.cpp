@@ -532,6 +532,9 @@ TEST_F(FileSystemTest, ALossThatNobodyButACloseHasReportedFailsOneFsync) {
   EXPECT_FALSE(run(fs->fsync(open({}))));
   EXPECT_FALSE(run(fs->release(lose_a_write())));
   EXPECT_TRUE(run(fs->fsync(open({.write = true, .truncate = true})))) << "the file is written anew";
+  EXPECT_FALSE(run(fs->release(lose_a_write())));
+  ASSERT_TRUE(run(fs->set_attributes(file, {.size = 0})));
+  EXPECT_TRUE(run(fs->fsync(open(kReadWrite))));
   ASSERT_TRUE(run(fs->stop()));
 }
 

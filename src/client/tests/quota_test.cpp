@@ -215,6 +215,7 @@ TEST_P(QuotaTest, bytes_from_before_a_limit_are_kept_however_late_their_commit_i
   ASSERT_EQ(fsync(a, file.handle), Errc::ok);
   a.chunks->delay = 15s;
   ASSERT_EQ(write(a, file.handle, 0, 300'000), Errc::ok);
+  ASSERT_TRUE(cluster.run(a, a.fs->set_attributes(file.inode.id, {.mode = 0600, .uid = kAlice.uid})));
   limit(4096);
   EXPECT_EQ(fsync(a, file.handle), Errc::ok);
   EXPECT_EQ(cluster.run(b, b.fs->get_attributes(file.inode.id))->size, 300'000u);

@@ -23,7 +23,8 @@ Task<Result<void>> FileSystem::release(HandleId handle) {
     (void)co_await state.write_back.flush(file).result();
   if (file->handles == 1 && file->quota.may_be_there) co_await state.write_back.release_quota(file);
   Result<void> failure = state.files.take_failure(handle);
-  if (!failure && is_writer && !file->is_dirty()) state.files.keep_for_fsync(file->id(), failure.error());
+  if (!failure && is_writer && !is_retryable(failure.error().code))
+    state.files.keep_for_fsync(file->id(), failure.error());
   state.files.remove_handle(handle);
   state.purge_guard.end_close(file->id());
   state.slices.after_close(file->id());

@@ -79,7 +79,7 @@ Handle& OpenFiles::adopt_handle(HandleId handle, const Inode& inode, OpenFlags f
   } else {
     file->learn(inode);
   }
-  if (flags.truncate) closed_failures_.erase(inode.id);
+  if (flags.truncate) forget_failure(inode.id);
   ++file->handles;
   common_.recorder.handle_changed(handle);
   if (flags.write) common_.recorder.file_changed(inode.id);

@@ -53,6 +53,7 @@ class OpenFiles {
   Result<void> take_failure(HandleId handle, bool is_fsync = false);
   // The result of a close is often unseen, as at an exit or exec. So the file's next fsync fails too.
   void keep_for_fsync(InodeId inode, const Error& failure) { closed_failures_.put(inode, failure, 1); }
+  void forget_failure(InodeId inode) { closed_failures_.erase(inode); }  // the file was truncated to zero
   void drop_what_is_not_committed();  // it is lost with the session or the volume
   // Instead of that: moves what the files have buffered under the expired session to `pending`.
   void take_buffers(SessionId expired, Pending& pending);

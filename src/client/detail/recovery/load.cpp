@@ -240,6 +240,7 @@ void Recovery::load_inherited_leases() {
     if (!its.ranges().empty()) state_.inherited.ranges.push_back({file, its.ranges()});
     state_.inherited.changed->insert(file);
   }
+  if (CFS_MUTANT(replay_delays_every_recall)) state_.inherited.changed.reset();
 }
 
 // Any record may be missing, so the others could complete the wrong file. They are kept for recovery.

@@ -87,8 +87,7 @@ void Replayer::start(Inherited inherited) {
 }
 
 Task<void> Replayer::hurry(InodeId inode) {
-  while (run_ != nullptr && (!has_leases() || !run_->has_log || run_->log.has_change_of(inode) ||
-                             CFS_MUTANT(replay_delays_every_recall))) {
+  while (run_ != nullptr && (!has_leases() || !run_->has_log || run_->log.has_change_of(inode))) {
     run_->recalled.insert(inode);
     co_await advanced_.wait();
   }

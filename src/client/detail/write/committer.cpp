@@ -49,7 +49,9 @@ meta::TimedWrite commit_of(const OpenFile& file, const CommitPart& part, const d
 // A program was told that these bytes are written, so no limit that has come since may refuse them. A new
 // owner must have room, though.
 bool is_accepted(const OpenFile& file, const std::vector<meta::SetAttributes>& then) {
-  const auto changes_owner = [](const meta::SetAttributes& change) { return change.uid || change.gid; };
+  const auto changes_owner = [&now = file.attributes](const meta::SetAttributes& change) {
+    return change.uid.value_or(now.uid) != now.uid || change.gid.value_or(now.gid) != now.gid;
+  };
   return !file.write_back.is_one_write && std::ranges::none_of(then, changes_owner) &&
          !CFS_MUTANT(client_quota_drops_accepted_bytes);
 }
@@ -259,8 +261,10 @@ Task<Result<void>> Committer::commit_part(FilePtr file, CommitPart& part,
     }
     const bool is_late = reply.error().code == Errc::conflict && !stored.chunks.empty();
     if (reply.error().code == Errc::quota_exceeded && is_accepted(*file, then) &&
-        !std::exchange(exceeds_quota, true))
+        !std::exchange(exceeds_quota, true)) {
+      part.stored = std::make_shared<decltype(part.stored)::element_type>(stored);  // they are still pinned
       continue;
+    }
     if (!is_late || attempt >= kStoreAttempts) co_return fail(std::move(reply.error()));
     CFS_PROBE(client_chunks_stored_again, "the pins of a commit's chunks had ended");
   }
