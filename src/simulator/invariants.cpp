@@ -11,6 +11,8 @@
 #include "meta/census.h"
 #include "meta/hlc.h"
 #include "meta/image_ids.h"
+#include "node/backup_guard.h"
+#include "node/kept_copies.h"
 #include "node/store_claim.h"
 #include "sim/run.h"
 #include "simulator/detail/device_shards.h"
@@ -303,6 +305,15 @@ std::optional<std::string> unstored(const meta::ReadContext& shard, const Stored
   return std::nullopt;
 }
 
+// After the store has lost content, no backup may be complete again. The last that was keeps its objects.
+bool is_of_last_complete_backup(Cluster& cluster, const BlobRow& blob) {
+  const meta::ReadContext* const state = leader_of(cluster, ShardId{0});
+  if (state == nullptr || cluster.store()->lost().empty()) return false;
+  const std::vector<node::KeptCopy> kept = node::known_copies(*state).kept;
+  const node::KeptCopy* const complete = node::newest_complete(kept);
+  return complete != nullptr && complete != &kept.back() && blob.begun <= complete->complete;
+}
+
 std::optional<std::string> untidy_store(Cluster& cluster) {
   std::set<std::string> known;
   for (u16 number = 0; number < cluster.options().shards; ++number) {
@@ -310,7 +321,8 @@ std::optional<std::string> untidy_store(Cluster& cluster) {
     if (state == nullptr) return fmt::format("shard {} has no leader", number);
     const StoredRows rows = stored_rows(*state);
     for (const auto& [blob, row] : rows.blobs) {
-      if (row.segments == 0) return fmt::format("blob {:#x} is empty", blob);
+      if (row.segments == 0 && !is_of_last_complete_backup(cluster, row))
+        return fmt::format("blob {:#x} is empty", blob);
       known.insert(object_name(as_text(cluster.spec().id), blob));
     }
     if (auto why = unstored(*state, rows, cluster.options().tier->evict_above == 0)) return why;
