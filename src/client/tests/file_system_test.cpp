@@ -538,6 +538,25 @@ TEST_F(FileSystemTest, ALossThatNobodyButACloseHasReportedFailsOneFsync) {
   ASSERT_TRUE(run(fs->stop()));
 }
 
+// So many pieces take several commits.
+TEST_F(FileSystemTest, WritesBeyondAPendingAppendKeepTheirOffsets) {
+  auto fs = mount();
+  const Opened opened = run(fs->create_file(named("f"), kReadWrite)).value();
+  std::string expected = "appended";
+  ASSERT_TRUE(run(fs->write(opened.handle, 0, Buffer::copy_of(expected), true)));
+  for (int i = 0; i < 600; ++i) {
+    const std::string record(1000, static_cast<char>('a' + i % 26));
+    expected.append(9, '\0');
+    ASSERT_TRUE(run(fs->write(opened.handle, expected.size(), Buffer::copy_of(record))));
+    expected += record;
+  }
+  ASSERT_TRUE(run(fs->stop()));
+  auto other = mount();
+  EXPECT_EQ(size_of(*other, opened.inode.id), expected.size());
+  EXPECT_TRUE(read_all(*other, run(other->open(opened.inode.id, {})).value().handle) == expected);
+  ASSERT_TRUE(run(other->stop()));
+}
+
 TEST_F(FileSystemTest, AWriteSurvivesAnOutage) {
   auto fs = mount();
   const Opened opened = run(fs->create_file(named("f"), kReadWrite)).value();

@@ -119,7 +119,17 @@ Result<void> check_write(State& state, HandleId handle, meta::ByteRange range, b
   return {};
 }
 
+// The shard moves all bytes of a commit from its first appended one on to the end of the file. So a write
+// with an offset must not join them. A mapping's stores may, since they change only those very bytes.
+bool would_move_with_appends(const OpenFile& file, const WriteBack::Write& write) {
+  const std::optional<u64> from = lower(file.dirty.appended_from(), file.flushing.appended_from());
+  if (!from || write.append || write.is_cached || CFS_MUTANT(client_write_moves_with_append)) return false;
+  return std::ranges::any_of(write.pieces,
+                             [&](const auto& piece) { return piece.offset + piece.data.size() > *from; });
+}
+
 Task<Result<void>> write_pieces(State& state, FilePtr file, Turn turn, WriteBack::Write write) {
+  if (would_move_with_appends(*file, write)) turn.may_buffer = false;
   if (turn.by_range) ++state.leases.counts().range_writes;
   if (turn.may_buffer && state.session.may_buffer()) {
     state.recorder.took_effect(write.call, meta::CommitWrite::kKind);
@@ -179,6 +189,7 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   WriteSpace space(state, data.size());
   if (!space.try_reserve()) co_await space.reserve();
   Turn turn = co_await take_turn(&state, file, needs);
+  if (append) state.lender.end_write_loan(file->id());  // one may have begun meanwhile
   // Append right behind the bytes that were appended and are not committed yet, even if others have moved the
   // end meanwhile: the shard moves them all as one piece.
   if (append) offset = file->dirty.appended_from() ? file->dirty.end() : state.files.visible(*file).size;

@@ -194,8 +194,8 @@ bool Lender::may_lend_for_writing(HandleId id, const Handle& handle) const {
          state_.leases.knows_no_capability(inode) && state_.leases.knows_no_set_id(inode) &&
          !meta::is_protected(*leased) && !meta::may_deny(*leased, meta::kShareWrite) &&
          file.changes.empty() && !file.range_lease.held && file.dropping_pages == 0 &&
-         !file.dirty.appended_from() && state_.write_back.has_no_quota(file) &&
-         user_->may_lend_for_writing(id, inode);
+         !file.dirty.appended_from() && !file.flushing.appended_from() &&
+         state_.write_back.has_no_quota(file) && user_->may_lend_for_writing(id, inode);
 }
 
 // The credit grows with the bytes that are buffered. Their commit ends the loan, so no credit stays idle.
