@@ -43,6 +43,7 @@
 {"client_new_handle_misses_failure", "client: fsync of a later descriptor hides a loss that nobody was told of"},
 {"client_quota_drops_accepted_bytes", "client: a limit refuses bytes that were accepted before it"},
 {"client_write_moves_with_append", "client: writes beyond a pending append move towards it"},
+{"client_append_overtakes_tail", "client: an append is committed before bytes below it"},
 {"client_forgets_failed_write_back", "client: bytes whose write-back failed are forgotten and fsync succeeds"},
 {"client_forgets_trashed_bytes", "client: what was not written yet when a file went to the trash is dropped at its close"},
 {"client_fragment_keeps_old_rights", "client: after its own chmod it judges by a fragment's old mode"},

@@ -81,6 +81,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_new_handle_misses_failure", "test_client", "FileSystemTest.ALossThatNobody*", true},
     {"client_quota_drops_accepted_bytes", "test_client", "Names/QuotaTest.bytes_from_before*", true},
     {"client_write_moves_with_append", "test_client", "FileSystemTest.WritesBeyondAPending*", true},
+    {"client_append_overtakes_tail", "test_client", "FileSystemTest.AppendsMixed*", true},
     {"client_forgets_failed_write_back", "test_client", "FileSystemTest.ALostWriteIsTold*", true},
     {"client_obeys_rollback", "test_access_fuse", "Kernels/Interleavings.AFailedWriteRemovesNoBytes*", true},
     {"client_loan_keeps_writes", "test_client", "Loans.*", true},

@@ -5,6 +5,7 @@
 #include "client/file_system.h"
 
 #include <gtest/gtest.h>
+#include <random>
 
 #include <set>
 
@@ -555,6 +556,38 @@ TEST_F(FileSystemTest, WritesBeyondAPendingAppendKeepTheirOffsets) {
   EXPECT_EQ(size_of(*other, opened.inode.id), expected.size());
   EXPECT_TRUE(read_all(*other, run(other->open(opened.inode.id, {})).value().handle) == expected);
   ASSERT_TRUE(run(other->stop()));
+}
+
+// Offsets gather at the end of the file and at the start of the last append. Pauses let the timer commit.
+TEST_F(FileSystemTest, AppendsMixedWithOtherChangesGiveTheContentOfALocalFile) {
+  auto fs = mount();
+  std::mt19937_64 random(1);
+  const auto one_of = [&](std::initializer_list<u64> all) { return all.begin()[random() % all.size()]; };
+  for (int round = 0; round < 150; ++round) {
+    const Opened opened = run(fs->create_file(named(std::to_string(round)), kReadWrite)).value();
+    std::string expected;
+    for (u64 step = 0, appended_at = 0; step < 8; ++step) {
+      std::string bytes(one_of({4, 5000, 70'000, 600'000}), 0);
+      for (std::size_t i = 0; i < bytes.size(); i += 3) bytes[i] = static_cast<char>(random());
+      const u64 size = expected.size(), kind = random() % 8;
+      const auto ending_at = [&](u64 end) { return end - std::min<u64>(end, bytes.size()); };
+      const u64 offset = kind < 3 ? size : one_of({size, size + 9, ending_at(size), ending_at(appended_at)});
+      if (kind < 3) appended_at = size;
+      if (kind == 7) {
+        ASSERT_TRUE(run(fs->set_attributes(opened.inode.id, {.size = offset})));
+        expected.resize(offset);
+      } else {
+        ASSERT_TRUE(run(fs->write(opened.handle, offset, Buffer::copy_of(bytes), kind < 3)));
+        expected.resize(std::max<u64>(size, offset + bytes.size()));
+        expected.replace(offset, bytes.size(), bytes);
+      }
+      if (random() % 3 == 0) world_.run_for(1500ms);
+    }
+    ASSERT_TRUE(run(fs->fsync(opened.handle)));
+    ASSERT_TRUE(read_all(*fs, opened.handle) == expected) << "round " << round;
+    ASSERT_TRUE(run(fs->release(opened.handle)));
+  }
+  ASSERT_TRUE(run(fs->stop()));
 }
 
 TEST_F(FileSystemTest, AWriteSurvivesAnOutage) {

@@ -74,7 +74,10 @@ CommitPart take_for_commit(CommitParts& parts) {
 std::vector<FlushRun> runs_of(const DirtySet& dirty, FlushMode mode, std::optional<u64> appended_from) {
   std::vector<FlushRun> out;
   const auto add = [&](u64 offset, u64 length) {
-    const bool still_written = mode == FlushMode::keep_stream && offset + length == dirty.last_write_end();
+    // Appended bytes go to the end that the shard knows, so nothing below them may stay behind.
+    const bool may_stay = offset >= appended_from.value_or(0) || CFS_MUTANT(client_append_overtakes_tail);
+    const bool still_written =
+        mode == FlushMode::keep_stream && may_stay && offset + length == dirty.last_write_end();
     out.push_back({offset, dirty.chain(offset, length), still_written, mode == FlushMode::awaited});
   };
   for (const DirtySet::Run& run : dirty.runs()) {
