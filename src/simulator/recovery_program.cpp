@@ -292,6 +292,7 @@ RecoveryProgram::Task<void> RecoveryProgram::change_on_other_mount(Open open) {
   co_await own_.call(request);
   co_await compare_attributes(&own_, open.file);
   if (one_in(2)) own_.mount.kill_after(0ns);
+  const u64 lost_before = other_.mount.sessions_lost();
   request = {.verb = CallVerb::open, .inode = file.id, .number = kOpenToWrite};
   request.handle = (co_await other_.call(request)).handle;
   request.verb = CallVerb::lock;
@@ -302,6 +303,12 @@ RecoveryProgram::Task<void> RecoveryProgram::change_on_other_mount(Open open) {
   co_await other_.call(request);
   overwrite(file.content, request.number, request.bytes);
   co_await other_.close(file.id, request.handle);
+  const Result<void> same = co_await compare_attributes(&own_, open.file).result();
+  if (same) co_return same;
+  // A close need not commit, and a mount that is cut off shows its changes only when it returns.
+  const SystemCall sync{CallVerb::sync};
+  co_await other_.call(sync);
+  if (other_.mount.sessions_lost() == lost_before) co_return same;
   co_return co_await compare_attributes(&own_, open.file).result();
 }
 
