@@ -42,6 +42,7 @@ bool NodeMap::is_revoked(u64 client) const {
 void NodeMap::restore_settings(const NodeMap& backup) {
   tls_only = tls_only || backup.tls_only;
   min_client_level = backup.min_client_level;
+  paused_client_level = backup.paused_client_level;
   strips_bypass_tls = backup.strips_bypass_tls;
   revoked = backup.revoked;
   unknown_clients = backup.unknown_clients;

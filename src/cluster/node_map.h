@@ -57,11 +57,13 @@ struct NodeMap {
   std::vector<ClientRange> unknown_clients;
   u32 min_client_level = 1;        // older clients are refused, because they could not read all chunks
   bool strips_bypass_tls = false;  // if they have only encrypted chunks
+  u32 paused_client_level = 0;     // min_client_level before a pause of homes; 0 outside of one
   bool operator==(const NodeMap&) const = default;
   static auto fields(auto& self) {
     return field_list(self.epoch, self.nodes, self.draining, self.leaving, self.former_founders, self.last,
                       self.tls_only, self.revoked, self.maintenance, self.metadata_replicas,
-                      self.unknown_clients, self.min_client_level, self.strips_bypass_tls);
+                      self.unknown_clients, self.min_client_level, self.strips_bypass_tls,
+                      self.paused_client_level);
   }
   const NodeEntry* find(NodeId id) const;
   bool drains(NodeId id) const;

@@ -20,8 +20,11 @@ std::size_t count_beside(NodeId node, const std::vector<NodeId>& nodes, const Ra
 }  // namespace
 
 std::size_t most_in_a_rack(const std::vector<NodeId>& nodes, const Racks& racks) {
-  std::size_t most = 0;
-  for (const NodeId node : nodes) most = std::max(most, count_beside(node, nodes, racks));
+  std::size_t most = nodes.empty() ? 0 : 1;
+  std::map<std::string_view, std::size_t> counts;
+  for (const NodeId node : nodes)
+    if (const auto rack = racks.find(node); rack != racks.end())
+      most = std::max(most, ++counts[rack->second]);
   return most;
 }
 

@@ -103,6 +103,9 @@ class ChunkIo {
   virtual u64 cache_bytes() const { return Options().cache_bytes; }
   virtual u64 pieces_bytes() const { return Options().pieces_bytes; }
 
+  // What fills a segment, as far as it is known. Cheap enough for each write.
+  virtual u64 segment_bytes() { return 0; }
+
   // For the store() calls that begin from now on.
   virtual void set_codec(codec::ChunkCodecOptions how) = 0;
   virtual const ChunkIoStats& stats() const = 0;

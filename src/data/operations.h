@@ -21,7 +21,7 @@ struct Layout {
   auto operator<=>(const Layout&) const = default;
   static auto fields(auto& self) { return field_list(self.data_shards, self.parity_shards); }
 };
-// The layout for a number of nodes: 1+0, 1+1, 2+1 (3 to 5), 4+2 (6 and more).
+// The least layout for a number of nodes: 1+0, 1+1, 2+1 (3 to 5), 4+2 (6 and more). Wider ones: layouts.h.
 Layout policy_layout(std::size_t nodes);
 
 // The proof of a chunk (codec/chunk_proof.h) takes less than one byte for so many of the chunk.
@@ -209,6 +209,8 @@ struct StorageSummaryReply {
   // How many more nodes may fail before some segment is unreadable; negative: one is. Nothing: none is on
   // flash.
   std::optional<i64> failures_survived;
+  u64 restripe_bytes = 0;  // of segments that wait for a wider stripe
+  i64 restripe_frees = 0;  // raw bytes; negative if the stripes gain parity
   static auto fields(auto& self) {
     return field_list(self.live_bytes, self.segment_bytes, self.raw_bytes, self.full, self.degraded,
                       self.at_risk, self.segments, self.chunks, self.missing_shards, self.missing_bytes,
@@ -217,7 +219,8 @@ struct StorageSummaryReply {
                       self.unreadable_segments, self.moved_bytes, self.saved_bytes, self.unreduced_bytes,
                       self.balance_bytes, self.balanced_bytes, self.balance_rate, self.lost_with_racks,
                       self.held_bytes, self.stored_bytes, self.away_bytes, self.unstored_bytes, self.blobs,
-                      self.store_looked, self.oldest_unstored, self.behind, self.failures_survived);
+                      self.store_looked, self.oldest_unstored, self.behind, self.failures_survived,
+                      self.restripe_bytes, self.restripe_frees);
   }
 };
 struct StorageSummary {  // answered from the leader's memory, without a scan

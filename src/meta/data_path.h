@@ -11,9 +11,11 @@ namespace claudefs::meta {
 
 // From this level on, clients understand homed chunk names.
 inline constexpr u32 kDataPathLevel = 4;
+// As a min_client_level: segments may be larger than 2 MiB, and `auto` chooses wide stripes.
+inline constexpr u32 kLargeDataLevel = 5;
 
 // As a min_client_level: older clients are still refused, but nobody writes homed names. It is the only way
-// to a lower level: the leader then goes on to 1 if the cluster is empty, and else back to kDataPathLevel.
+// to a lower level: the leader then goes on to 1 if the cluster is empty, and else back to the former level.
 inline constexpr u32 kHomesPausedLevel = 3;
 // A writer of homed names has a map of at most this age.
 inline constexpr std::chrono::seconds kHomesConfirmedWithin{2};
@@ -22,7 +24,7 @@ inline constexpr std::chrono::seconds kHomesConfirmedWithin{2};
 struct SetDataPath {
   static constexpr u16 kKind = 0x01ce;
   using Reply = Nothing;
-  std::optional<u32> min_client_level;  // the caller must know that no stored chunk needs more
+  std::optional<u32> min_client_level;  // it falls only through kHomesPausedLevel
   std::optional<bool> strips_bypass_tls;
   static auto fields(auto& self) { return field_list(self.min_client_level, self.strips_bypass_tls); }
 };

@@ -55,7 +55,7 @@ struct Identity {
   std::function<Birth()> birth = {};
   std::function<void(NodeId)> met_stranger = {};  // a node of another birth was refused; may be empty
   // The newest level whose file data this process reads, and the one that clients must read. Empty: any.
-  u32 client_level = 4;
+  u32 client_level = 5;
   std::function<u32()> min_client_level = {};
 };
 

@@ -459,7 +459,9 @@ net::Identity Node::identity(const NodeReactor& reactor) const {
                     [view] { return view->format; }};
   out.tls = options_.spec.tls_only ? net::Identity::Tls::required : options_.tls;
   out.tls_only = [view] { return view->map.tls_only; };
-  out.min_client_level = [view] { return view->map.min_client_level; };
+  out.min_client_level = [view] {
+    return std::max(view->map.min_client_level, view->map.paused_client_level);
+  };
   out.is_revoked = [view](const net::Subject& subject) { return view->map.is_revoked(subject.client); };
   out.birth = [view] { return view->birth; };
   out.met_stranger = [strangers = strangers_, &main = env_.executor()](NodeId node) {

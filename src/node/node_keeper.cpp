@@ -110,7 +110,9 @@ Task<Result<void>> NodeKeeper::finish_pause(ShardId shard) {
   }
   if (CFS_MUTANT(node_admits_older_clients_over_data)) stores_data = false;
   co_await edit_map(shard, [&](NodeMap& map) {
-    if (map.epoch == paused.epoch) map.min_client_level = stores_data ? meta::kDataPathLevel : 1;
+    if (map.epoch != paused.epoch) return;
+    const u32 former = std::max(std::exchange(map.paused_client_level, 0), meta::kDataPathLevel);
+    map.min_client_level = stores_data ? former : 1;
   });
   co_return Result<void>();
 }
@@ -379,18 +381,27 @@ Task<Result<Buffer>> NodeKeeper::require_tls(ShardId shard, Buffer body) {
 
 Task<Result<Buffer>> NodeKeeper::set_data_path(ShardId shard, Buffer body) {
   const meta::SetDataPath op = co_await wire::decode<meta::SetDataPath>(body);
-  if (op.min_client_level > meta::kDataPathLevel)
+  if (op.min_client_level > meta::kLargeDataLevel)
     co_return fail(Errc::invalid_argument, "the nodes do not know that level; upgrade them first");
   co_await service_.barrier(shard);
-  if (meta::level_of(service_.machine(shard)->reader()) < meta::kDataPathLevel)
+  const u32 level = meta::level_of(service_.machine(shard)->reader());
+  if (level < std::max(meta::kDataPathLevel, op.min_client_level.value_or(0)))
     co_return fail(Errc::unsupported, meta::kNeedsLevel);
   bool skips_pause = false;
   const Buffer reply = co_await edit_map(shard, [&](NodeMap& map) {
     const u32 wanted = op.min_client_level.value_or(map.min_client_level);
     skips_pause = wanted < meta::kHomesPausedLevel && map.min_client_level > meta::kHomesPausedLevel;
     if (skips_pause) return;
-    // A pause must not lock out older clients that another command has just admitted.
-    if (wanted != meta::kHomesPausedLevel || map.min_client_level > wanted) map.min_client_level = wanted;
+    if (wanted > meta::kHomesPausedLevel) {
+      map.min_client_level =
+          std::max({wanted, map.min_client_level, std::exchange(map.paused_client_level, 0)});
+    } else if (wanted < meta::kHomesPausedLevel) {
+      map.min_client_level = wanted;
+      map.paused_client_level = 0;
+    } else if (map.min_client_level > wanted) {
+      // A pause must not lock out older clients that another command has just admitted.
+      map.paused_client_level = std::exchange(map.min_client_level, wanted);
+    }
     map.strips_bypass_tls = op.strips_bypass_tls.value_or(map.strips_bypass_tls);
   });
   if (skips_pause)

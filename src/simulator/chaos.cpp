@@ -157,11 +157,13 @@ void Chaos::change_replicas(sim::RandomStream random) {
 
 // The operator of an upgraded cluster chooses the new formats, which then mix with the stored ones.
 void Chaos::change_data_path(sim::RandomStream random) {
-  const meta::SetDataPath op{meta::kDataPathLevel, random.between(0, 3) != 0};
+  const bool bypasses_tls = random.between(0, 3) != 0;
+  const meta::SetDataPath op{random.coin() ? meta::kLargeDataLevel : meta::kDataPathLevel, bypasses_tls};
   for (const auto& asked : cluster_.servers()) {
     if (!asked->serves()) continue;
     cluster_.world().count_fault("data path changed");
-    workload_.note(fmt::format("DATA PATH homes, strips {} TLS", *op.strips_bypass_tls ? "outside" : "in"));
+    workload_.note(fmt::format("DATA PATH level {}, strips {} TLS", *op.min_client_level,
+                               *op.strips_bypass_tls ? "outside" : "in"));
     return asked->scope->spawn(change_setting(&asked->node->service(), op));
   }
 }

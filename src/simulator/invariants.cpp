@@ -6,7 +6,7 @@
 #include <fmt/format.h>
 
 #include "data/census.h"
-#include "data/redundancy.h"
+#include "data/layouts.h"
 #include "meta/cache.h"
 #include "meta/census.h"
 #include "meta/hlc.h"
@@ -251,19 +251,25 @@ std::optional<std::string> missing_shard(Cluster& cluster, bool must_check) {
   return std::nullopt;
 }
 
-// How many servers take data: the newest list says which are being drained.
-std::size_t taking(Cluster& cluster) {
+cluster::ClusterMap newest_map(Cluster& cluster) {
   cluster::ClusterMap newest;
   for (const auto& server : cluster.servers())
     if (server->serves())
       if (cluster::ClusterMap map = server->node->membership().map(); map.nodes_epoch >= newest.nodes_epoch)
         newest = std::move(map);
-  return cluster.servers().size() - newest.draining.size();
+  return newest;
+}
+
+// How many servers take data: the newest list says which are being drained.
+std::size_t taking(Cluster& cluster) {
+  return cluster.servers().size() - newest_map(cluster).draining.size();
 }
 
 // Finds segments that were laid out for fewer servers than there are now, or that have two shards on one
 // server.
 std::optional<std::string> wrong_layout(Cluster& cluster) {
+  const data::LayoutPolicy layouts(newest_map(cluster));
+  const std::size_t servers = taking(cluster);
   for (u16 number = 0; number < cluster.options().shards; ++number) {
     const meta::ReadContext* state = leader_of(cluster, ShardId{number});
     if (state == nullptr) return fmt::format("shard {} has no leader", number);
@@ -271,12 +277,15 @@ std::optional<std::string> wrong_layout(Cluster& cluster) {
       if (segment.state != data::SegmentState::sealed || segment.live_bytes <= 0) continue;
       if (std::set<NodeId>(segment.nodes.begin(), segment.nodes.end()).size() != segment.nodes.size())
         return fmt::format("segment {:#x} has two shards on one server", segment.id);
-      const data::Layout wanted = data::layout_for(data::wanted_of(*state, segment.id), taking(cluster));
-      if (std::pair(segment.layout.parity_shards, segment.layout.data_shards) <
-          std::pair(wanted.parity_shards, wanted.data_shards))
-        return fmt::format("segment {:#x} is laid out {}+{}, not {}+{}", segment.id,
-                           segment.layout.data_shards, segment.layout.parity_shards, wanted.data_shards,
-                           wanted.parity_shards);
+      const data::Redundancy asked = data::wanted_of(*state, segment.id);
+      for (const data::Layout wanted :
+           {data::layout_for(data::least_of(asked, layouts.allows_wide()), servers),
+            layouts.target(asked, segment.length)})
+        if (std::pair(segment.layout.parity_shards, segment.layout.data_shards) <
+            std::pair(wanted.parity_shards, wanted.data_shards))
+          return fmt::format("segment {:#x} is laid out {}+{}, not {}+{}", segment.id,
+                             segment.layout.data_shards, segment.layout.parity_shards, wanted.data_shards,
+                             wanted.parity_shards);
     }
   }
   return std::nullopt;

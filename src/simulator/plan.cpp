@@ -28,7 +28,20 @@ StoreFaults draw_store_faults(sim::RandomStream& random) {
   return out;
 }
 
-Plan draw(u64 seed, bool dense) {
+// Around the sizes at which `auto` widens, with writes of every class of length. Such runs are slow.
+void widen(Plan& plan, sim::RandomStream& random) {
+  plan.large_write_max = random.between(2_MiB, 6_MiB);
+  plan.large_write_chance = 400'000;
+  plan.cluster.server_bytes = 2_GiB;
+  plan.cluster.shards = std::min<u16>(plan.cluster.shards, 4);
+  plan.round_time = std::min<runtime::Duration>(plan.round_time, 20s);
+  plan.think_max = std::clamp<runtime::Duration>(plan.think_max, 500ms, 2s);
+  plan.rounds = 2;
+  if (plan.cluster.racks != 0) plan.cluster.racks = static_cast<u8>(random.between(3, 8));
+  if (plan.cluster.servers % 12 != 0 && !plan.loses_all) plan.new_servers = 2;
+}
+
+Plan draw(u64 seed, bool dense, bool wide = false) {
   sim::RandomStream random(seed, "plan");
   Plan plan;
   plan.seed = seed;
@@ -36,6 +49,10 @@ Plan draw(u64 seed, bool dense) {
   plan.cluster.seed = seed;
   constexpr u32 kServers[] = {3, 3, 3, 3, 3, 1, 2, 4, 5, 6};
   plan.cluster.servers = kServers[random.between(0, std::size(kServers) - 1)];
+  sim::RandomStream widths(seed, "widths");
+  wide = widths.chance(40'000) || wide;
+  constexpr u32 kManyServers[] = {11, 11, 12, 12, 23, 24};
+  if (wide) plan.cluster.servers = kManyServers[widths.between(0, std::size(kManyServers) - 1)];
   plan.cluster.clients = static_cast<u32>(random.between(1, dense ? 3 : 4));
   plan.cluster.shards = static_cast<u16>(u64{1} << random.between(0, 3));
   plan.lanes = static_cast<u32>(random.between(1, dense ? 2 : 3));
@@ -158,6 +175,7 @@ Plan draw(u64 seed, bool dense) {
     pace.rewrite_after = tier.between_times(20s, 3min);
     pace.check_round = tier.between_times(20s, 5min);
   }
+  if (wide) widen(plan, widths);
   return plan;
 }
 
@@ -165,6 +183,8 @@ Plan draw(u64 seed, bool dense) {
 
 Plan draw_plan(u64 seed) { return draw(seed, false); }
 Plan draw_dense_plan(u64 seed) { return draw(seed, true); }
+
+Plan draw_wide_plan(u64 seed) { return draw(seed, true, true); }
 
 Plan draw_job_plan(u64 seed) {
   Plan plan = draw(seed, false);

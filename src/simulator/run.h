@@ -30,10 +30,11 @@ struct Plan {
   u32 lanes = 2;  // concurrent operations of each client
   u32 rounds = 2;
   runtime::Duration round_time{};
-  runtime::Duration think_max{};  // pause between the operations of a lane: log-uniform up to this
-  u32 names = 8;                  // per directory: the fewer, the more often clients use the same one
-  u32 directories_most = 10;      // number of directories that operations use
-  u64 large_write_max = 0;        // 0: no large writes
+  runtime::Duration think_max{};    // pause between the operations of a lane: log-uniform up to this
+  u32 names = 8;                    // per directory: the fewer, the more often clients use the same one
+  u32 directories_most = 10;        // number of directories that operations use
+  u64 large_write_max = 0;          // 0: no large writes
+  u32 large_write_chance = 60'000;  // millionths
   bool dense = false;
   bool lock_crowd = false;  // the lanes do nothing but compete for locks
   runtime::Duration lock_hold_max = std::chrono::milliseconds(400);
@@ -71,7 +72,8 @@ struct Plan {
 };
 Plan draw_plan(u64 seed);
 Plan draw_dense_plan(u64 seed);
-Plan draw_job_plan(u64 seed);  // many jobs (jobs.h), and little else
+Plan draw_wide_plan(u64 seed);  // a dense one with 11 to 24 servers, as one in 25 of the others has
+Plan draw_job_plan(u64 seed);   // many jobs (jobs.h), and little else
 
 struct Report {
   u64 seed = 0;

@@ -286,7 +286,7 @@ def older_servers(work: str) -> None:
 
 
 def run(context: Any) -> None:
-    pg = Playground(context.work, nodes=1, size="1GiB", trash_hours=1).up()
+    pg = Playground(context.work, nodes=1, size="1GiB", trash_hours=1).up().admit_older_clients()
     pg.wait_level()
     for step in (whole_policies, names, reused_names, trash, arguments, confirmations, clones, reused_audit_log,
                  doubtful_values, unset_variables, older_gateway, snapshot_space):

@@ -86,6 +86,7 @@ def older_programs(work: str) -> None:
     """They enroll with a shared token within its bound, and see it and cancel it."""
     older = release("CLAUDEFS_0_4_0")
     with contextlib.closing(Site(work)) as site:
+        site.command("cluster", "min-client", "any")
         token = shared_token(site, "old", 1)
         for number, code in ((11, 0), (12, 1), (11, 0)):
             with site.boot("old", f"10.1.0.{number}") as on:

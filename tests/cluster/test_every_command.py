@@ -119,7 +119,7 @@ CASES = [
     act("node drain", "1 --no-wait"), act("node remove", "1 --no-wait"), act("node use", "1"), act("node replace", "9"),
     act("tier set", STORE), act("tier renew"), act("tier off"), act("tier prices", "--currency EUR --puts 1"),
     act("tier copies", "--keep 1d"), act("repair", STORE + " --from-s3"), act("fsck", "--repair"), act("scrub"),
-    act("cluster min-client", "0.4.0"), act("cluster strip-transport", "tls"),
+    act("cluster min-client", "0.5.0"), act("cluster strip-transport", "tls"),
     act("cluster tls", "offered"), act("cluster replicas", "5"), act("cluster upgrade", "--finish"),
     act("unlock"), act("keys encrypt", "--no-wait"), act("keys rewrap"), act("keys rotate", "--no-wait"),
     act("keys reencrypt", "--no-wait"), act("cluster add-node", "--address {listen}"),

@@ -92,6 +92,7 @@ def run(context) -> None:
     a, b = Playground(context.work), Playground(context.work, "pg/site-2")
     a.verb("up", "--sites", "2", "--mount", a.mount, "--size", "1GiB")
     b.mount = a.mount + "-2"
+    a.admit_older_clients()
     sites = S3Site(a), S3Site(b)
     for step in (shared_bucket, version_ids, released_version_ids, replaced_directory, locked_version):
         if not context.only or step.__name__ in context.only:

@@ -132,8 +132,7 @@ def released_keys(work: str) -> None:
 
 def store_passphrases(work: str) -> None:
     store = Store(work).start()
-    pg = Playground(work, "tier", nodes=1, size="512MiB", mount=False).up()
-    pg.wait_level()
+    pg = Playground(work, "tier", nodes=1, size="512MiB", mount=False).up().admit_older_clients()
     plain = Path(work, "plain")
     plain.write_text(WORDS)
     for program in (claudefs(), release("CLAUDEFS_0_4_0")):

@@ -145,6 +145,31 @@ TEST(SegmentIndex, MigratesInStepsWhileTheTableChanges) {
   for (u64 seed = 1; seed <= 5; ++seed) EXPECT_EQ(migrate_under_changes(seed), std::nullopt) << seed;
 }
 
+TEST(SegmentIndex, Level5AddsTheRestripeQueueWhileTheTableChanges) {
+  for (u64 seed = 1; seed <= 6; ++seed) {
+    std::mt19937_64 random(seed);
+    MiniShard shard(kShard, 1);
+    for (int i = 0; i < 100; ++i) change_at_random(shard, random);
+    put_segment(shard, full_segment(shard, {NodeId{1}, NodeId{2}, NodeId{3}}));
+    raise_level(shard, 4);
+    ASSERT_TRUE(apply_index_segments(shard, {seed % 2 == 0 ? 512u : 5u}));
+    EXPECT_FALSE(next_partition(shard, SegmentQueue::restripe, 0)) << "older replicas would not maintain it";
+    raise_level(shard, 5);
+    for (int i = 0; i < 100; ++i) {
+      if (i % 10 == 0)
+        ASSERT_TRUE(apply_index_segments(shard, {.segments_max = 3, .discard = i == 70 && seed > 4}));
+      change_at_random(shard, random);
+      ASSERT_EQ(segment_index_error(shard), std::nullopt) << seed;
+    }
+    ASSERT_TRUE(apply_index_segments(shard, {}));
+    const u64 before = load_stripe_classes(shard)[{1, {2, 1}, {}}];
+    put_segment(shard, full_segment(shard, {NodeId{1}, NodeId{2}, NodeId{3}}));
+    EXPECT_EQ((load_stripe_classes(shard)[{1, {2, 1}, {}}]), before + kLength);
+    for (const SegmentRecord& record : load_segments(shard, {}, 1000)) remove_segment(shard, record.id);
+    EXPECT_TRUE(load_stripe_classes(shard).empty());
+  }
+}
+
 TEST(SegmentIndex, RepairWorksBeforeAndAfterTheMigration) {
   ServiceRig rig(5, 1, kScrubEvery, kReduceAfter, {}, {}, 2);
   const std::vector<Buffer> plain = noises(100, 64_KiB, 1);

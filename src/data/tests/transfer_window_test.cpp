@@ -85,6 +85,15 @@ TEST(TransferWindow, AWriterAt20MbitQueuesForLessThanThreeSeconds) {
   EXPECT_LT(rig.client.longest_queue, 3s);
 }
 
+TEST(TransferWindow, LargeSegmentsQueueNoLongerThanSmallOnes) {
+  ServiceRig rig(12);
+  rig.router.min_client_level = 5;
+  rig.router.rebuild();
+  rig.client.time_for_byte = 400ns;
+  EXPECT_GT(rig.segment_of(rig.store(noises(64, 250'000, 1))).length, 7_MiB);
+  EXPECT_LT(rig.client.longest_queue, 3s);
+}
+
 TEST(TransferWindow, JournalAppendsAt4MbitDoNotTimeOut) {
   ServiceRig rig(3);
   rig.client.time_for_byte = 2us;

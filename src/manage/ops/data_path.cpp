@@ -17,7 +17,17 @@ using runtime::Task;
 constexpr runtime::Duration kMapsFollowWithin = 4s;  // nodes and active clients have a changed map by then
 constexpr runtime::Duration kPauseEndsWithin = 2min;
 
-Task<Result<void>> check_no_older_client(Context* context) {
+// Releases 0.4.0 and 0.5.0 introduced the levels 4 and 5.
+std::string oldest_release(u32 level) {
+  return level < meta::kHomesPausedLevel ? "any"
+                                         : fmt::format("0.{}.0", std::max(level, meta::kDataPathLevel));
+}
+u32 client_level_of(std::string_view release) {
+  if (release.empty() || release == "any" || release.starts_with("0.3.")) return 1;
+  return release.starts_with("0.4.") ? meta::kDataPathLevel : meta::kLargeDataLevel;
+}
+
+Task<Result<void>> check_no_older_client(Context* context, u32 level) {
   const std::vector<cluster::NodeView> nodes = context->router.map().nodes;
   for (const cluster::NodeView& node : nodes) {
     const auto reply = co_await net::call(context->rpc, node.address, net::ListConnections(), 5s).result();
@@ -26,10 +36,10 @@ Task<Result<void>> check_no_older_client(Context* context) {
                      fmt::format("node {} cannot list its clients, so nothing was changed: {}", node.id,
                                  reply.error().text));
     for (const net::ConnectionInfo& peer : reply->message.connections)
-      if (peer.release.empty() || peer.release.starts_with("0.3."))
-        co_return fail(Errc::unsupported, fmt::format("{} runs a release before 0.4.0: upgrade it first. "
+      if (client_level_of(peer.release) < level)
+        co_return fail(Errc::unsupported, fmt::format("{} runs a release before {}: upgrade it first. "
                                                       "`claudefs client list` shows all",
-                                                      peer.address));
+                                                      peer.address, oldest_release(level)));
   }
   co_return Result<void>();
 }
@@ -77,19 +87,20 @@ Task<Result<void>> admit_older_clients(Context* context) {
 Reply set_min_client(Context* context, Call call) {
   co_await with_fresh_map(context);
   const u32 level = context->router.map().min_client_level;
-  const std::string before = level >= meta::kHomesPausedLevel ? "0.4.0" : "any";
-  const std::string wanted = call.text("release").value_or(before);
-  if (wanted != before && wanted == "any") co_await admit_older_clients(context);
-  if (call.text("release") == "0.4.0" && level < meta::kDataPathLevel) {
-    co_await check_no_older_client(context);
-    co_await change_data_path(context, {.min_client_level = meta::kDataPathLevel});
+  const std::string wanted = call.text("release").value_or(oldest_release(level));
+  const u32 wanted_level = client_level_of(wanted);
+  if (wanted_level < level) co_await admit_older_clients(context);
+  if (call.text("release") && wanted != "any" && wanted_level != level) {
+    co_await check_no_older_client(context, wanted_level);
+    co_await change_data_path(context, {.min_client_level = wanted_level});
   }
   context->show(fmt::format("oldest client: {}\n", wanted));
   co_return Json{{"min_client", wanted}};
 }
 
 Result<std::string> consequence_of_min_client(const Call& call) {
-  return call.text("release") == "0.4.0" ? "Clients before 0.4.0 can never use this cluster again." : "";
+  const std::string release = call.text("release").value_or("any");
+  return release == "any" ? "" : fmt::format("Clients before {} can never use this cluster again.", release);
 }
 
 Reply set_strip_transport(Context* context, Call call) {
@@ -104,16 +115,16 @@ Reply set_strip_transport(Context* context, Call call) {
 }  // namespace
 
 void add_data_path_operations(Table& table) {
-  table.add({.command = "cluster min-client",
-             .summary = "show or set the oldest release that may connect",
-             .access = {Role::admin, Tenants::refused, Audit::with("release")},
-             .arguments = {arg::text("release",
-                                     "0.4.0 makes large files cheaper to write (default: show the setting)")
-                               .one_of("any|0.4.0")},
-             .warning = "Once the cluster stores data, older clients cannot be admitted again.",
-             .run = set_min_client,
-             .confirm = consequence_of_min_client,
-             .output = Operation::Output::json_line});
+  table.add(
+      {.command = "cluster min-client",
+       .summary = "show or set the oldest release that may connect",
+       .access = {Role::admin, Tenants::refused, Audit::with("release")},
+       .arguments = {arg::text("release", "newer ones make large files cheaper (default: show the setting)")
+                         .one_of("any|0.4.0|0.5.0")},
+       .warning = "Once the cluster stores data, older clients cannot be admitted again.",
+       .run = set_min_client,
+       .confirm = consequence_of_min_client,
+       .output = Operation::Output::json_line});
   table.add({.command = "cluster strip-transport",
              .summary = "show or set whether encrypted file data is encrypted again by TLS",
              .access = {Role::admin, Tenants::refused, Audit::with("transport")},

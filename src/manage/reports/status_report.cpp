@@ -83,6 +83,8 @@ void add_figures(StatusReport& report, const ShardFigures& more) {
   for (const NodeId node : more.storage.behind)
     if (std::ranges::find(s.behind, node) == s.behind.end()) s.behind.push_back(node);
   s.repair_bytes += more.storage.repair_bytes;
+  s.restripe_bytes += more.storage.restripe_bytes;
+  s.restripe_frees += more.storage.restripe_frees;
   s.repaired_bytes += more.storage.repaired_bytes;
   s.repair_rate += more.storage.repair_rate;
   s.reclaimable_bytes += more.storage.reclaimable_bytes;

@@ -39,14 +39,14 @@ Result<void> begin_with_fast_names(ApplyContext& context) {
   return {};
 }
 
-void set_defaults_of_level_4(ApplyContext& context) {
+void set_defaults_of_level_4(ApplyContext& context, u32 level) {
   static_assert(kReplicasByLayoutLevel == kDataPathLevel);
   std::optional<cluster::NodeMap> map = load_nodes(context);
   if (!map) return;
   map->metadata_replicas = kReplicasByLayout;
   const Result<Inode> root = load_inode(context, kRootInode);
   if (level_of(context) == 1 && root && is_young(context, *root)) {
-    map->min_client_level = kDataPathLevel;
+    map->min_client_level = std::min(level, kLargeDataLevel);
     map->strips_bypass_tls = true;
   }
   ++map->epoch;
@@ -58,7 +58,7 @@ Result<Nothing> apply_set_level(ApplyContext& context, const SetLevel& op) {
   if (op.level <= level_of(context)) return Nothing{};
   if (op.new_cluster) TRY(begin_with_fast_names(context));
   if (op.new_cluster && op.level >= 3 && level_of(context) == 1) require_reserved_ports_by_default(context);
-  if (op.new_cluster && op.level >= kReplicasByLayoutLevel) set_defaults_of_level_4(context);
+  if (op.new_cluster && op.level >= kReplicasByLayoutLevel) set_defaults_of_level_4(context, op.level);
   raise_level(context, op.level);
   for (u16 shard = 1; shard < context.shard_count(); ++shard)
     context.emit(ShardId{shard}, TellLevel{op.level});

@@ -66,8 +66,11 @@ Result<void> check_format(NodeId node, u32 reads, const Identity& self) {
 Result<void> check_client_level(NodeId node, u32 level, const Identity& self) {
   if (node != NodeId{} || !self.min_client_level || level >= self.min_client_level()) return {};
   // A released mount would retry after wrong_version, and never show the text.
-  return fail(Errc::access_denied,
-              "this cluster stores data that only ClaudeFS 0.4.0 and later can read; upgrade this client");
+  return fail(
+      Errc::access_denied,
+      fmt::format(
+          "this cluster stores data that only ClaudeFS 0.{}.0 and later can read; upgrade this client",
+          std::max(self.min_client_level(), 4u)));
 }
 
 std::unexpected<Error> wrong_secret(std::string_view peer) {

@@ -1,7 +1,7 @@
 #include "qos/service.h"
 
 #include "base/mutant.h"
-#include "data/redundancy.h"
+#include "data/layouts.h"
 #include "meta/lease_operations.h"
 #include "meta/level.h"
 #include "meta/names.h"
@@ -110,7 +110,7 @@ class ServiceImpl final : public Service {
     for (;;) {
       while (!coordinator->has_rules()) co_await reloaded_.wait();
       const cluster::ClusterMap map = parts_.map();
-      node_count_ = std::max<std::size_t>(map.nodes.size(), 1);
+      layouts_ = data::LayoutPolicy(map);
       for (const cluster::NodeView& node : map.nodes)
         sends.spawn(announce_to(node.address, coordinator->version()));
       co_await reloaded_.wait_until(parts_.env.now() + kAnnounceInterval);
@@ -175,8 +175,7 @@ class ServiceImpl final : public Service {
       co_await check_resource(usage.resource);
       reply.accounts.push_back(coordinator->charge(consumer_of(usage.payer), usage.resource, usage.amount));
       if (usage.resource == Resource::write)
-        reply.accounts.back().layout =
-            data::layout_for(meta::redundancy_of(state(), usage.payer.volume), node_count_);
+        reply.accounts.back().layout = layouts_.target(meta::redundancy_of(state(), usage.payer.volume));
     }
     co_return wire::encode(reply);
   }
@@ -209,7 +208,7 @@ class ServiceImpl final : public Service {
   Enforcer enforcer_;
   std::weak_ptr<Coordinator> coordinator_;
   runtime::Condition reloaded_;
-  std::size_t node_count_ = 1;
+  data::LayoutPolicy layouts_;
 };
 
 }  // namespace

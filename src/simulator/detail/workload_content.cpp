@@ -19,7 +19,7 @@ u64 round_down(u64 value) { return value / kWord * kWord; }
 }  // namespace
 
 u64 Workload::draw_length(Random& random) const {
-  if (plan_.large_write_max != 0 && random.chance(60'000))
+  if (plan_.large_write_max != 0 && random.chance(plan_.large_write_chance))
     return round_down(random.between(64_KiB, plan_.large_write_max));
   const u64 most = u64{16} << random.between(0, 12);  // up to 64 KiB
   return std::max(kWord, round_down(random.between(kWord, most)));

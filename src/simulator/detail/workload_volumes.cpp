@@ -31,7 +31,7 @@ meta::PolicyChange draw_policy(sim::RandomStream& random, sim::RandomStream& pol
 meta::Redundancy draw_redundancy(sim::RandomStream random, u32 servers) {
   if (servers < 2 || random.coin()) return {};
   const u64 parity = random.between(1, std::min(servers - 1, 4u));
-  return {static_cast<u8>(random.between(1, servers - parity)), static_cast<u8>(parity)};
+  return {static_cast<u8>(random.between(1, std::min<u64>(servers - parity, 16))), static_cast<u8>(parity)};
 }
 
 // What a volume wants of the object store. `off` is only for one that shares no content.

@@ -88,6 +88,20 @@ TEST_F(MinClient, falls_only_after_a_pause_of_homes_which_the_cluster_finishes) 
 TEST_F(MinClient, stays_if_data_arrives_during_the_pause) {
   ASSERT_TRUE(set(meta::kHomesPausedLevel));
   rig.write("file", noise_for("file", 1_MiB));
+  EXPECT_EQ(level_after(30s), meta::kLargeDataLevel);
+}
+
+TEST_F(MinClient, does_not_fall_to_level_4_without_a_pause) {
+  ASSERT_TRUE(set(meta::kDataPathLevel));
+  EXPECT_EQ(level_after(3s), meta::kLargeDataLevel);
+}
+
+TEST_F(MinClient, does_not_rise_by_a_pause) {
+  ASSERT_TRUE(set(meta::kHomesPausedLevel));
+  ASSERT_EQ(level_after(30s), 1u);
+  ASSERT_TRUE(set(meta::kDataPathLevel));
+  ASSERT_TRUE(set(meta::kHomesPausedLevel));
+  rig.write("file", noise_for("file", 1_MiB));
   EXPECT_EQ(level_after(30s), meta::kDataPathLevel);
 }
 

@@ -124,6 +124,10 @@ TEST_F(Seeds, with_old_and_new_formats_and_corruption_in_transit) {
                  draw_mixed_formats_plan);
 }
 
+TEST_F(Seeds, with_stripes_of_several_widths) {
+  expect_reached({draw_wide_plan(1)}, {"data_restriped", "data_degraded_read"}, draw_wide_plan);
+}
+
 // Nothing in a build without probes.
 std::optional<u64> hits_of([[maybe_unused]] std::string_view name) {
 #ifdef CLAUDEFS_MUTANTS

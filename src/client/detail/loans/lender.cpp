@@ -7,6 +7,7 @@
 #include "client/detail/files/shares.h"
 #include "client/detail/loans/loan_table.h"
 #include "client/detail/state.h"
+#include "client/detail/write/stream_sizes.h"
 #include "client/detail/write/write_space.h"
 
 namespace claudefs::client {
@@ -213,7 +214,7 @@ void Lender::lend_for_writing(HandleId id) {
   const u64 wanted = std::min(kCreditPerBufferedByte * file->buffered_bytes(),
                               options.dirty_bytes_total / kCreditPartOfFile);
   const u64 more = wanted - std::min(wanted, before);
-  if (wanted == 0 || file->buffered_bytes() + wanted > options.dirty_bytes_per_file ||
+  if (wanted == 0 || file->buffered_bytes() + wanted > stream_sizes(state_.session).per_file ||
       credit_ + more > options.dirty_bytes_total / kCreditPartOfAll ||
       state_.files.dirty_bytes() + credit_ + more > options.dirty_bytes_total)
     return;

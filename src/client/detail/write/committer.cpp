@@ -9,6 +9,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "client/detail/write/chunk_store.h"
+#include "client/detail/write/stream_sizes.h"
 #include "data/chunk_reactors.h"
 
 namespace claudefs::client {
@@ -24,11 +25,10 @@ bool is_refusal(Errc code) {
   return code == Errc::access_denied || code == Errc::not_permitted || code == Errc::quota_exceeded;
 }
 
-// By default just under four segments of chunks, so that a part never takes five. A write without a lease is
-// one part, because other clients could change the file between two.
-u64 part_bytes(const Options& options, const OpenFile& file) {
+// A write without a lease is one part, because other clients could change the file between two.
+u64 part_bytes(ClusterSession& session, const OpenFile& file) {
   const bool stays_whole = file.write_back.is_one_write && !CFS_MUTANT(client_write_in_parts);
-  return stays_whole ? std::numeric_limits<u64>::max() : options.flush_run_bytes / 32 * 30;
+  return stays_whole ? std::numeric_limits<u64>::max() : stream_sizes(session).part;
 }
 
 u64 size_of(const OpenFile& file) {
@@ -113,7 +113,7 @@ Task<Result<void>> Committer::commit_bytes(FilePtr file, FlushMode mode) {
   if (!whole || parts.empty()) changes.clear();
   for (bool streams = mode == FlushMode::keep_stream;;) {
     streams = streams && !file->write_back.lock.has_waiters();  // let waiting flushes have their turn soon
-    if (streams && may_take_more(*file)) streams = co_await take_more(file, parts);
+    if (streams && may_take_more(*file, parts)) streams = co_await take_more(file, parts);
     if (parts.empty()) break;
     if (streams || parts.size() > 1) begin_storing(file, parts, streams);
     if (streams && parts.front().stored && !*parts.front().stored) {
@@ -148,14 +148,16 @@ Task<Result<bool>> Committer::plan_parts(FilePtr file, std::vector<FlushRun> run
     file->flushing.erase(kept.offset, kept.bytes.size());
     file->dirty.absorb_below(std::move(tail));
   }
-  add_parts(std::move(plan.extents), part_bytes(common_.options, *file), parts);
+  add_parts(std::move(plan.extents), part_bytes(session_, *file), parts);
   co_return plan.kept.empty();
 }
 
 // True if enough of a stream is there to go on with. Bytes that lie over ones still being committed must wait
 // for the next write-back, and so must bytes written after a change of attributes.
-bool Committer::may_take_more(const OpenFile& file) const {
-  const bool is_enough = file.dirty.bytes() >= common_.options.flush_run_bytes / 2;
+bool Committer::may_take_more(const OpenFile& file, const CommitParts& parts) const {
+  const u64 begun = !parts.empty() && parts.back().stored == nullptr ? parts.back().bytes : 0;
+  const bool is_enough = file.dirty.bytes() >= common_.options.flush_run_bytes / 2 &&
+                         begun + file.dirty.bytes() >= stream_sizes(session_).fill;
   if (!is_enough || !file.changes.empty() || !files_.owns_flushing(file)) return false;
   if (file.dirty.appended_from().has_value() != file.flushing.appended_from().has_value()) return false;
   return file.dirty.runs().front().offset >= file.flushing.end() ||
@@ -179,7 +181,7 @@ Task<Result<bool>> Committer::take_more(FilePtr file, CommitParts& parts) {
 void Committer::begin_storing(const FilePtr& file, CommitParts& parts, bool streams) {
   for (CommitPart& part : parts) {
     const bool waits = streams && parts.size() > 1 && &part == &parts.back();
-    if (waits && part.bytes < part_bytes(common_.options, *file) / 8 * 7) break;
+    if (waits && part.bytes < part_bytes(session_, *file) / 8 * 7) break;
     std::vector<Buffer> chunks;
     if (part.stored == nullptr && common_.scope.accepting()) chunks = chunks_of(part);
     if (chunks.empty()) continue;

@@ -21,7 +21,7 @@ class Committer {
 
  private:
   Task<Result<bool>> plan_parts(FilePtr file, std::vector<FlushRun> runs, CommitParts& parts);
-  bool may_take_more(const OpenFile& file) const;
+  bool may_take_more(const OpenFile& file, const CommitParts& parts) const;
   Task<Result<bool>> take_more(FilePtr file, CommitParts& parts);
   void begin_storing(const FilePtr& file, CommitParts& parts, bool streams);
   Task<void> store_ahead(FilePtr file, std::vector<Buffer> chunks,

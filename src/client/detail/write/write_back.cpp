@@ -4,6 +4,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "client/detail/write/chunk_store.h"
+#include "client/detail/write/stream_sizes.h"
 #include "runtime/trace.h"
 
 namespace claudefs::client {
@@ -54,7 +55,7 @@ Task<Result<void>> WriteBack::wait_for_room(FilePtr file, u64 bytes) {
     const u64 total = files_.dirty_bytes();
     const u64 window = std::min(window_.bytes(), common_.options.dirty_bytes_total / 2);
     // A write that is longer than the limit passes when nothing else waits.
-    const bool own_fits = own == 0 || own + bytes <= std::max(common_.options.dirty_bytes_per_file, window);
+    const bool own_fits = own == 0 || own + bytes <= std::max(stream_sizes(session_).per_file, window);
     const bool total_fits = total == 0 || total + bytes <= common_.options.dirty_bytes_total;
     if (own_fits && total_fits) co_return Result<void>();
     if (file->failures.count != failures) co_return fail(file->failures.last);
@@ -84,7 +85,7 @@ void WriteBack::add_to_buffer(OpenFile& file, u64 offset, Buffer data, bool appe
 }
 
 void WriteBack::schedule(const FilePtr& file) {
-  if (file->dirty.bytes() >= common_.options.flush_run_bytes)
+  if (file->dirty.bytes() >= stream_sizes(session_).run)
     flush_now(file);
   else
     flush_soon(file);

@@ -145,10 +145,11 @@ runtime::Task<Result<PackedChunks>> ChunkPacker::write(std::vector<Buffer> chunk
 runtime::Task<Result<PackedChunks>> ChunkPacker::write(DirectWriter& writer, std::vector<Buffer> chunks,
                                                        KeptAs kept, bool reduced) {
   PackedChunks out;
+  const u64 limit = background_.nodes.segment_bytes(kept.wanted);
   for (std::size_t at = 0; at < chunks.size();) {
     std::vector<Buffer> pieces;
     u64 bytes = 0;
-    for (; at < chunks.size() && bytes + chunks[at].size() <= kSegmentMax; ++at) {
+    for (; at < chunks.size() && bytes + chunks[at].size() <= limit; ++at) {
       bytes += chunks[at].size();
       pieces.push_back(chunks[at]);
     }

@@ -6,7 +6,7 @@
 
 namespace claudefs::data {
 
-inline constexpr u64 kBatchBytes = 2 * u64{kSegmentMax};
+inline constexpr u64 kBatchBytes = 2 * u64{kSmallSegmentMax};
 
 // What content must have in common to come into one segment.
 struct KeptAs {

@@ -1,7 +1,9 @@
 #include "data/detail/background/segment_reads.h"
 
 #include "data/detail/index/segment_index.h"
+#include "data/detail/index/strip_sums.h"
 #include "data/detail/tier/required.h"
+#include "data/layouts.h"
 #include "meta/session_volume.h"
 #include "meta/tier_policy.h"
 
@@ -11,6 +13,7 @@ void read_segment_rows(const meta::ReadContext& state, SegmentId segment) {
   const auto record = state.load<SegmentRecord>(segment_key(segment));
   if (!record) return;
   (void)wanted_of(state, segment);
+  if (length_class_of(record->length) != 0) (void)summed_through(state);
   for (const auto key : {encrypted_segment_key, index_shards_key, stored_key, kept_key, required_key})
     (void)state.get(key(segment));
   (void)belongs_in_store(state, *record);

@@ -51,6 +51,7 @@ class ChunkIoImpl final : public ChunkIo {
   SpaceReservation* reservation() override { return index_ == 0 ? &reservation_ : nullptr; }
   u64 cache_bytes() const override { return shared_->options.cache_bytes; }
   u64 pieces_bytes() const override { return shared_->options.pieces_bytes; }
+  u64 segment_bytes() override { return nodes_.segment_bytes(pool_.wanted()); }
   void set_codec(codec::ChunkCodecOptions how) override;
   const ChunkIoStats& stats() const override;
 

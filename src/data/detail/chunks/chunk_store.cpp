@@ -40,6 +40,7 @@ struct ChunkIoImpl::Batch {
   codec::ChunkCodecOptions options;
   std::vector<Chunk> chunks;
   u64 plain_bytes = 0;
+  u64 segment_limit = kSmallSegmentMax;
   u64 stored_bytes = 0;  // of new chunks
   std::vector<std::size_t> fresh;
   std::vector<std::size_t> lost;  // those of `fresh` that the index has marked as lost
@@ -52,12 +53,12 @@ struct ChunkIoImpl::Batch {
   std::vector<std::vector<std::size_t>> split(auto bytes_of) const {
     u64 total = 0;
     for (const std::size_t i : fresh) total += bytes_of(chunks[i]);
-    const u64 count = (total + kSegmentMax - 1) / kSegmentMax;
+    const u64 count = (total + segment_limit - 1) / segment_limit;
     std::vector<std::vector<std::size_t>> segments;
     u64 bytes = 0;
     for (const std::size_t i : fresh) {
       const u64 length = bytes_of(chunks[i]);
-      if (segments.empty() || bytes * count >= total || bytes + length > kSegmentMax) {
+      if (segments.empty() || bytes * count >= total || bytes + length > segment_limit) {
         segments.emplace_back();
         bytes = 0;
       }
@@ -213,6 +214,11 @@ Task<Result<void>> ChunkIoImpl::seal_and_write(BatchPtr batch) {
 Task<Result<void>> ChunkIoImpl::seal_new(BatchPtr batch) {
   u64 bytes = 0;
   for (const std::size_t i : batch->fresh) bytes += batch->chunks[i].plain.size();
+  if (bytes > kSmallSegmentMax / 2 && nodes_.layouts().allows_wide()) {
+    // If no grant comes, the write fails later.
+    (void)co_await pool_.learn_wanted().result();
+    batch->segment_limit = nodes_.layouts().segment_bytes(pool_.wanted());
+  }
   batch->assign_slots();
   auto results = std::make_shared<std::vector<Result<Buffer>>>(batch->fresh.size());
   // The compaction of older nodes would drop piece proofs.

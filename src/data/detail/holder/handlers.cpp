@@ -66,7 +66,7 @@ Handlers::Answer<ReserveSpace> Handlers::reserve_space(ReserveSpace message, Req
 
 Handlers::Answer<JournalAppend> Handlers::journal_append(JournalAppend message, Request request) {
   const u64 end = u64{message.offset} + request.payload.size();
-  if (request.payload.empty() || end > kSegmentMax)
+  if (request.payload.empty() || end > kSmallSegmentMax)
     co_return fail(Errc::invalid_argument, fmt::format("append up to byte {} of a segment", end));
   co_await strips_.check_disks();
   const SpaceLedger::Admission admitted = strips_.admit(request, message.writer);
@@ -79,7 +79,7 @@ Handlers::Answer<JournalAppend> Handlers::journal_append(JournalAppend message, 
 }
 
 Handlers::Answer<JournalRead> Handlers::journal_read(JournalRead message, Request) {
-  if (u64{message.offset} + message.length > kSegmentMax)
+  if (u64{message.offset} + message.length > kSmallSegmentMax)
     co_return fail(Errc::invalid_argument, "read past the end of a segment");
   Result<Buffer> bytes = co_await journal_.read(message.segment, message.offset, message.length).result();
   if (!bytes) journal_disk_.note_read(bytes.error(), env_.now());

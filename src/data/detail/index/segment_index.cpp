@@ -9,6 +9,7 @@
 #include "data/detail/index/strip_sums.h"
 #include "data/detail/tier/records.h"
 #include "data/detail/tier/required.h"
+#include "data/layouts.h"
 #include "meta/hlc.h"
 #include "meta/level.h"
 #include "meta/session_volume.h"
@@ -23,6 +24,7 @@ struct SegmentChange::Indexed {
   SegmentTotals totals;
   std::optional<BlobId> object;
   std::vector<std::string> entries;
+  std::optional<StripeClass> stripes;
 };
 
 namespace {
@@ -54,6 +56,25 @@ GroupSums group_sums_of(const SegmentRecord& record) {
     sums.raw_bytes = sums.live_bytes * record.journals.size();
   }
   return sums;
+}
+
+struct StripeClassSums {
+  u64 bytes = 0;
+  bool operator==(const StripeClassSums&) const = default;
+  static auto fields(auto& self) { return field_list(self.bytes); }
+};
+
+// Nothing if no cluster, however large, would widen the segment.
+std::optional<StripeClass> stripe_class_of(const SegmentRecord& record, Redundancy wanted) {
+  constexpr u8 kParityOfWidest = 3;
+  const std::size_t length_class = length_class_of(record.length);
+  const Layout layout = record.layout;
+  if (record.state != SegmentState::sealed || record.live_bytes <= 0 || length_class == 0 ||
+      layout.parity_shards == 0 ||
+      (layout.data_shards >= kLengthClasses[length_class].data_strips &&
+       layout.parity_shards >= kParityOfWidest))
+    return std::nullopt;
+  return StripeClass{static_cast<u8>(length_class), layout, wanted};
 }
 
 // The part of indexed() for a sealed or evicted segment that has live data.
@@ -106,6 +127,12 @@ Indexed indexed(const meta::ReadContext& state, const SegmentRecord& record) {
     if (place && required->evict) out.entries.push_back(queue_prefix(SegmentQueue::evict_soon));
   }
   if (record.is_final() && record.live_bytes > 0) index_live(record, place, out);
+  // The queue shares the cursor of the strip sums, with which level 5 adds it.
+  if (const auto stripes = stripe_class_of(record, out.group.wanted);
+      stripes && record.id <= summed_through(state)) {
+    out.stripes = stripes;
+    out.entries.push_back(queue_prefix(SegmentQueue::restripe, stripes->partition()));
+  }
   for (std::string& entry : out.entries) entry += big_endian(record.id.value);
   return out;
 }
@@ -142,6 +169,21 @@ std::string volume_sums_key(VolumeId volume) {
   return std::string(kVolumeSumsPrefix) + big_endian(volume.value);
 }
 
+std::string stripe_class_key(const std::optional<StripeClass>& stripes) {
+  return std::string(kStripeClassPrefix) + big_endian(stripes.value_or(StripeClass()).partition());
+}
+StripeClassSums stripe_class_sums(const Indexed& segment) {
+  return {segment.stripes ? segment.group_sums.bytes : 0};
+}
+
+// For a segment that was indexed before the strip sums covered it.
+void add_to_restripe_queue(meta::ApplyContext& context, const SegmentRecord& record) {
+  const std::optional<StripeClass> stripes = stripe_class_of(record, wanted_of(context, record.id));
+  if (!stripes) return;
+  context.put(queue_prefix(SegmentQueue::restripe, stripes->partition()) + big_endian(record.id.value), {});
+  add_to_row(context, stripe_class_key(stripes), StripeClassSums(), StripeClassSums{record.length});
+}
+
 bool has_live_data(const meta::ReadContext& rows, BlobId object) {
   return next_partition(rows, SegmentQueue::object_flash, object.value) == object.value ||
          next_partition(rows, SegmentQueue::object_evicted, object.value) == object.value;
@@ -159,6 +201,8 @@ void update_index(Rows& rows, SegmentIndexHead& head, const Indexed& before, con
   move_sums(rows, group_key(before.group), before.group_sums, group_key(after.group), after.group_sums);
   move_sums(rows, volume_sums_key(before.volume), before.volume_sums, volume_sums_key(after.volume),
             after.volume_sums);
+  move_sums(rows, stripe_class_key(before.stripes), stripe_class_sums(before),
+            stripe_class_key(after.stripes), stripe_class_sums(after));
   add_fields(head.totals, before.totals, -1);
   add_fields(head.totals, after.totals, 1);
   ++head.version;
@@ -173,7 +217,7 @@ T decode_index_row(std::string_view bytes) {
 
 std::map<std::string, std::string> index_rows(const meta::ReadContext& rows, std::size_t count = SIZE_MAX) {
   std::map<std::string, std::string> out;
-  for (const std::string_view table : {kQueuePrefix, kGroupPrefix, kVolumeSumsPrefix})
+  for (const std::string_view table : {kQueuePrefix, kGroupPrefix, kVolumeSumsPrefix, kStripeClassPrefix})
     rows.scan(table, table, [&](std::string_view key, std::string_view value) {
       out.emplace(key, value);
       return out.size() < count;
@@ -229,6 +273,26 @@ PlacementGroups load_groups(const meta::ReadContext& rows) {
   return groups;
 }
 
+u32 StripeClass::least_length() const { return kLengthClasses.at(length_class).length; }
+
+u64 StripeClass::partition() const {
+  u64 out = length_class;
+  for (const u8 byte : {layout.data_shards, layout.parity_shards, wanted.data_shards, wanted.parity_shards})
+    out = out << 8 | byte;
+  return out;
+}
+
+StripeClasses load_stripe_classes(const meta::ReadContext& rows) {
+  StripeClasses classes;
+  rows.scan(kStripeClassPrefix, kStripeClassPrefix, [&](std::string_view key, std::string_view value) {
+    const auto byte = [key](std::size_t from_end) { return static_cast<u8>(key.at(key.size() - from_end)); };
+    classes.emplace(StripeClass{byte(5), {byte(4), byte(3)}, {byte(2), byte(1)}},
+                    decode_index_row<StripeClassSums>(value).bytes);
+    return true;
+  });
+  return classes;
+}
+
 std::map<VolumeId, VolumeSums> load_volume_sums(const meta::ReadContext& rows) {
   std::map<VolumeId, VolumeSums> volumes;
   rows.scan(kVolumeSumsPrefix, kVolumeSumsPrefix, [&](std::string_view key, std::string_view value) {
@@ -271,7 +335,12 @@ Result<meta::Nothing> apply_index_segments(meta::ApplyContext& context, const In
   if (op.discard) discard_segment_index(context);
   SegmentIndexHead head = context.load<SegmentIndexHead>(kIndexHeadKey).value_or(SegmentIndexHead());
   const std::size_t count = std::clamp<u32>(op.segments_max, 1, kIndexBatchMax);
-  if (meta::level_of(context) >= kNodeScaleLevel) build_strip_sums(context, count);
+  if (meta::level_of(context) >= kNodeScaleLevel && !has_strip_sums(context)) {
+    for (const SegmentRecord& record : build_strip_sums(context, count))
+      if (record.id <= head.indexed_through) add_to_restripe_queue(context, record);
+    ++head.version;
+    context.store(std::string(kIndexHeadKey), head);
+  }
   if (head.is_complete()) return meta::Nothing{};
   if (head.indexed_through == SegmentId{}) {
     const auto stale = index_rows(context, kIndexBatchMax);

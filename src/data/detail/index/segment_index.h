@@ -22,6 +22,7 @@ enum class SegmentQueue : char {
   required = 'b',         // by volume: the part of `upload` that has a RequiredRecord
   evict_soon = 'x',       // uploaded, with RequiredRecord::evict
   evict = 'e',            // by volume, then by time of the last change
+  restripe = 'w',         // by StripeClass
   object_flash = 'o',     // by object
   object_evicted = 'O',   // by object
 };
@@ -51,6 +52,17 @@ struct GroupSums {
 using PlacementGroups = std::map<PlacementGroup, GroupSums>;
 PlacementGroup group_of(const SegmentRecord& record, Redundancy wanted);
 void add_to_groups(PlacementGroups& groups, const SegmentRecord& record, Redundancy wanted);
+
+// Long segments that are alike in what decides whether a wider stripe suits them. From level 5.
+struct StripeClass {
+  u8 length_class = 0;  // an index of kLengthClasses
+  Layout layout;
+  Redundancy wanted;
+  auto operator<=>(const StripeClass&) const = default;
+  u32 least_length() const;
+  u64 partition() const;
+};
+using StripeClasses = std::map<StripeClass, u64>;  // with the bytes of their segments
 
 struct VolumeSums {
   u64 uploads = 0, evictions = 0;  // lengths of its queues
@@ -87,6 +99,7 @@ inline constexpr std::string_view kIndexHeadKey = "T";
 inline constexpr std::string_view kQueuePrefix = "Q";
 inline constexpr std::string_view kGroupPrefix = "P";
 inline constexpr std::string_view kVolumeSumsPrefix = "V";
+inline constexpr std::string_view kStripeClassPrefix = "Z";
 
 // The key of a queue's entry is one of these prefixes, perhaps a time, and the segment's id.
 std::string queue_prefix(SegmentQueue queue);
@@ -99,6 +112,7 @@ SegmentId segment_in_queue(std::string_view key);
 std::optional<u64> next_partition(const meta::ReadContext& rows, SegmentQueue queue, u64 from);
 
 PlacementGroups load_groups(const meta::ReadContext& rows);
+StripeClasses load_stripe_classes(const meta::ReadContext& rows);
 std::map<VolumeId, VolumeSums> load_volume_sums(const meta::ReadContext& rows);
 
 // Every write to a segment's record, wanted redundancy or object goes between the constructor and commit().
@@ -123,7 +137,7 @@ bool index_misses(const meta::ReadContext& state, const SegmentRecord& record);
 void discard_segment_index(meta::ApplyContext& context);
 
 // Command of level 3: indexes the next segments, after removing the rows of a discarded index. From level 5
-// it also builds the sums of strips.
+// it also builds the sums of strips and the restripe queue.
 struct IndexSegments {
   static constexpr u16 kKind = 0x0260;
   using Reply = meta::Nothing;

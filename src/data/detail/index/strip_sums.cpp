@@ -26,10 +26,6 @@ using StripSumsRows = std::map<std::string, StripSumsRow>;
 
 std::string sums_prefix(RangeBits bits) { return std::string(kStripSumsKey) + static_cast<char>(bits); }
 
-SegmentId summed_through(const meta::ReadContext& state) {
-  return state.load<StripSumsHead>(kStripSumsKey).value_or(StripSumsHead()).through;
-}
-
 void add_sum(StripSumsRow& row, NodeId node, const store::StripSum& sum, i64 factor) {
   row.nodes[node].add(sum, factor);
   if (row.nodes[node] == store::StripSum()) row.nodes.erase(node);
@@ -64,6 +60,10 @@ bool has_same_strips(const SegmentRecord& a, const SegmentRecord& b) {
 
 }  // namespace
 
+SegmentId summed_through(const meta::ReadContext& state) {
+  return state.load<StripSumsHead>(kStripSumsKey).value_or(StripSumsHead()).through;
+}
+
 store::SegmentIds segments_of(ShardId shard) {
   return {make_segment_id(SiteId{0}, shard, 0), make_segment_id(SiteId{0}, shard, InodeId::kLocalMask)};
 }
@@ -77,14 +77,15 @@ void update_strip_sums(meta::ApplyContext& context, const SegmentRecord* before,
     add_to_stored(context, changes);
 }
 
-void build_strip_sums(meta::ApplyContext& context, std::size_t count) {
-  if (has_strip_sums(context)) return;
-  const std::vector<SegmentRecord> records = load_segments(context, summed_through(context), count);
+std::vector<SegmentRecord> build_strip_sums(meta::ApplyContext& context, std::size_t count) {
+  if (has_strip_sums(context)) return {};
+  std::vector<SegmentRecord> records = load_segments(context, summed_through(context), count);
   StripSumsRows changes;
   for (const SegmentRecord& record : records) add_strips(changes, record, 1);
   add_to_stored(context, changes);
   context.store(std::string(kStripSumsKey),
                 StripSumsHead{records.size() < count ? StripSumsHead::kAll : records.back().id});
+  return records;
 }
 
 bool has_strip_sums(const meta::ReadContext& state) { return summed_through(state) == StripSumsHead::kAll; }

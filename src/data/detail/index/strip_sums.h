@@ -12,8 +12,9 @@ store::SegmentIds segments_of(ShardId shard);
 
 // With every change of a segment's record. Null: it is not in the table.
 void update_strip_sums(meta::ApplyContext& context, const SegmentRecord* before, const SegmentRecord* after);
-// Adds the next segments of a table that is older than the sums.
-void build_strip_sums(meta::ApplyContext& context, std::size_t count);
+// Adds the next segments of a table that is older than the sums, and returns them.
+std::vector<SegmentRecord> build_strip_sums(meta::ApplyContext& context, std::size_t count);
+SegmentId summed_through(const meta::ReadContext& state);
 bool has_strip_sums(const meta::ReadContext& state);  // of the whole table
 
 std::map<NodeId, store::RangeSums> load_strip_sums(const meta::ReadContext& state, store::SegmentIds within,

@@ -4,6 +4,7 @@
 #include <bit>
 
 #include "data/detail/index/wanted.h"
+#include "data/layouts.h"
 
 namespace claudefs::data {
 namespace {
@@ -41,7 +42,7 @@ void judge_racks(const StorageSummary& op, const std::vector<NodeId>& holders, s
 
 }  // namespace
 
-void Survey::judge(const StorageSummary& op, StorageSummaryReply& reply) const {
+void Survey::judge(const StorageSummary& op, StorageSummaryReply& reply, bool allows_wide) const {
   for (const auto& [form, sums] : groups) {
     reply.live_bytes += sums.live_bytes;
     reply.segment_bytes += sums.bytes;
@@ -70,7 +71,8 @@ void Survey::judge(const StorageSummary& op, StorageSummaryReply& reply) const {
       note_survival(reply, sums.bytes != 0 ? living : std::max(living, needed), needed);
     judge_racks(op, form.holders, needed, sums.bytes, reply.lost_with_racks);
     if (form.state == SegmentState::sealed)
-      class_of(reply, living, needed, whole && is_as_wanted(op, form.layout, form.wanted)) += sums.bytes;
+      class_of(reply, living, needed,
+               whole && is_as_wanted(op, form.layout, least_of(form.wanted, allows_wide))) += sums.bytes;
     else
       class_of(reply, living, needed, whole && living >= journals_for(form.wanted, op.nodes_total)) +=
           sums.bytes;
@@ -97,7 +99,7 @@ ShardMask Losses::lies(const SegmentRecord& record) const {
   return loss == nullptr ? 0 : loss->lies;
 }
 
-void Losses::judge(const StorageSummary& op, StorageSummaryReply& reply) const {
+void Losses::judge(const StorageSummary& op, StorageSummaryReply& reply, bool allows_wide) const {
   for (const auto& [segment, loss] : losses_) {
     std::size_t up = 0, living = 0;
     for (std::size_t i = 0; i < loss.holders.size(); ++i) {
@@ -110,8 +112,9 @@ void Losses::judge(const StorageSummary& op, StorageSummaryReply& reply) const {
     if (up == living) continue;
     const std::size_t needed = loss.layout.data_shards;
     note_survival(reply, living, needed);
-    u64& from =
-        class_of(reply, up, needed, up == loss.holders.size() && is_as_wanted(op, loss.layout, loss.wanted));
+    u64& from = class_of(
+        reply, up, needed,
+        up == loss.holders.size() && is_as_wanted(op, loss.layout, least_of(loss.wanted, allows_wide)));
     // The survey may not have seen the segment yet, or no longer.
     from -= std::min<u64>(from, loss.length);
     class_of(reply, living, needed, false) += loss.length;

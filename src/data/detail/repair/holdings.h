@@ -12,7 +12,7 @@ namespace claudefs::data {
 struct Survey {
   void add(const SegmentRecord& record, Redundancy wanted = {}) { add_to_groups(groups, record, wanted); }
   // Adds its sums to `reply`, judged by which nodes are up.
-  void judge(const StorageSummary& op, StorageSummaryReply& reply) const;
+  void judge(const StorageSummary& op, StorageSummaryReply& reply, bool allows_wide = false) const;
 
   PlacementGroups groups;
 };
@@ -36,7 +36,7 @@ class Losses {
   void forget(SegmentId segment) { losses_.erase(segment); }
   const std::map<SegmentId, Loss>& all() const { return losses_; }
   // Corrects what a Survey has judged: moves the bytes of these segments to the figures where they belong.
-  void judge(const StorageSummary& op, StorageSummaryReply& reply) const;
+  void judge(const StorageSummary& op, StorageSummaryReply& reply, bool allows_wide = false) const;
 
  private:
   const Loss* find(const SegmentRecord& record) const;

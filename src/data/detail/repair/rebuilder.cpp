@@ -90,6 +90,7 @@ Task<Result<std::vector<Buffer>>> Rebuilder::read_all(SegmentPtr record, ShardMa
   if (checked) co_return content;
   for (const ShardMask without :
        suspects_of(static_cast<unsigned>(record->nodes.size()), record->layout.parity_shards)) {
+    co_await background_.throttle.pay(record->length);  // 16+3 has over a thousand suspects
     Result<std::vector<Buffer>> other = co_await read_checked(record, without).result();
     if (other) co_return other;
   }

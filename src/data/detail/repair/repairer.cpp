@@ -8,6 +8,7 @@
 #include "data/detail/index/placement.h"
 #include "data/detail/index/wanted.h"
 #include "data/detail/repair/inventory_check.h"
+#include "data/detail/repair/restriper.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -30,6 +31,7 @@ struct Repairer::LedShard {
         wake(of.background_.env.executor()),
         inventory(of.background_, id, losses, retry),
         rate(of.background_.env),
+        restriper(of.background_, of.rebuilder_, id, [this] { return waiting_bytes != 0; }),
         checking(of.background_.env.executor()) {
     repairer.led_[shard] = this;
   }
@@ -54,6 +56,7 @@ struct Repairer::LedShard {
   std::vector<ReportBadCopy> reported;
   u64 waiting_bytes = 0;
   RateMeter rate;
+  Restriper restriper;
   runtime::Scope checking;  // last, so that it is destroyed first
 };
 
@@ -62,7 +65,10 @@ struct Repairer::LedShard {
 class Repairer::Policy {
  public:
   explicit Policy(const Background& background)
-      : background_(background), writable_(background.nodes.writable()), racks_(background.nodes.racks()) {}
+      : background_(background),
+        writable_(background.nodes.writable()),
+        racks_(background.nodes.racks()),
+        layouts_(background.nodes.layouts()) {}
 
   // The strips on nodes that cannot be counted on.
   ShardMask failed(const std::vector<NodeId>& holders) const {
@@ -76,22 +82,25 @@ class Repairer::Policy {
   int spare(Layout layout, const std::vector<NodeId>& holders, ShardMask lost) const {
     return static_cast<int>(holders.size()) - std::popcount(lost | failed(holders)) - layout.data_shards;
   }
-  std::optional<Layout> widest(Redundancy wanted) const {
-    return widest_layout(wanted, writable_.size(), background_.nodes.total());
+  // What repair must restore. The layout of a long segment may be wider.
+  std::optional<Layout> least(Redundancy wanted) const {
+    return widest_layout(least_of(wanted, layouts_.allows_wide()), writable_.size(),
+                         background_.nodes.total());
   }
   // True if it helps to write the segment anew: it would survive more failures, get the wider layout that is
   // asked for, lie in more racks, get back a strip that was lost, or leave a node that is being drained.
   bool is_worth_it(Layout layout, Redundancy wanted, const std::vector<NodeId>& holders,
                    ShardMask lost) const {
-    const std::optional<Layout> best = widest(wanted);
+    const std::optional<Layout> best = least(wanted);
     const auto drains = [this](NodeId node) { return background_.watch.drains(node); };
     // What a cache volume without parity has lost cannot be rebuilt, and must not delay other repairs.
     const auto is_gone = [this](NodeId node) { return background_.watch.gone(node, background_.env.now()); };
     if (wanted.is_set() && wanted.parity_shards == 0 && (lost != 0 || std::ranges::any_of(holders, is_gone)))
       return false;
-    return best &&
-           (lost != 0 || best->parity_shards > spare(layout, holders, lost) || is_weaker(layout, *best) ||
-            is_badly_spread(holders) || std::ranges::any_of(holders, drains));
+    const bool can_replace = failed(holders) != 0 && writable_.size() >= holders.size();
+    return best && (lost != 0 || can_replace || is_too_wide(wanted, layout) ||
+                    best->parity_shards > spare(layout, holders, lost) || is_weaker(layout, *best) ||
+                    is_badly_spread(holders) || std::ranges::any_of(holders, drains));
   }
   std::optional<std::vector<NodeId>> new_holders(const Job& job) const;
 
@@ -100,20 +109,35 @@ class Repairer::Policy {
   // is as good as these nodes allow, so this does not repeat for ever.
   bool is_badly_spread(const std::vector<NodeId>& holders) const {
     const std::size_t most = cluster::most_in_a_rack(holders, racks_);
-    return most > 1 && writable_.size() >= holders.size() &&
-           most >
-               cluster::most_in_a_rack(cluster::spread_over_racks(writable_, holders.size(), racks_), racks_);
+    if (most <= 1 || writable_.size() < holders.size()) return false;
+    std::size_t& best = best_spread_[holders.size()];
+    if (best == 0) best = best_spread(holders.size());
+    return most > best;
+  }
+  std::size_t best_spread(std::size_t width) const {
+    const bool is_wide = layouts_.allows_wide() && width > shards_of(policy_layout(writable_.size()));
+    const std::vector<NodeId> nodes = is_wide ? layouts_.with_room(writable_) : writable_;
+    if (nodes.size() < width) return width;
+    return cluster::most_in_a_rack(cluster::spread_over_racks(nodes, width, racks_), racks_);
+  }
+  bool is_too_wide(Redundancy wanted, Layout layout) const {
+    const auto [known, is_new] = too_wide_.try_emplace({wanted, layout});
+    if (is_new) known->second = layouts_.is_too_wide_for_racks(wanted, layout);
+    return known->second;
   }
 
   const Background& background_;
   const std::vector<NodeId> writable_;
   const cluster::Racks racks_;
+  const LayoutPolicy layouts_;
+  mutable std::map<std::size_t, std::size_t> best_spread_;  // by width
+  mutable std::map<std::pair<Redundancy, Layout>, bool> too_wide_;
 };
 
 // Chooses the holders of the missing strips, by their places, in case only these are made: the node that lost
 // the strip if it is there, else another. Nothing if that would not give the segment all that it should have.
 std::optional<std::vector<NodeId>> Repairer::Policy::new_holders(const Job& job) const {
-  const std::optional<Layout> best = widest(job.wanted);
+  const std::optional<Layout> best = least(job.wanted);
   if (job.missing == 0 || job.lies != 0 || (best && is_weaker(job.record.layout, *best))) return std::nullopt;
   std::vector<NodeId> holders = job.record.nodes;
   std::vector<NodeId> kept;
@@ -136,6 +160,7 @@ std::optional<std::vector<NodeId>> Repairer::Policy::new_holders(const Job& job)
 Task<void> Repairer::run(ShardId shard) {
   LedShard led(*this, shard);
   led.checking.spawn(led.inventory.run());
+  led.checking.spawn(led.restriper.run());
   while (!background_.stopping) {
     co_await look_at_reported(led);
     if (co_await round(led)) continue;
@@ -171,9 +196,11 @@ void Repairer::summarize(ShardId shard, const StorageSummary& op, StorageSummary
     return;
   }
   LedShard& led = *it->second;
-  led.survey->judge(op, reply);
-  led.losses.judge(op, reply);
+  const LayoutPolicy layouts = background_.nodes.layouts();
+  led.survey->judge(op, reply, layouts.allows_wide());
+  led.losses.judge(op, reply, layouts.allows_wide());
   led.inventory.summarize(op, reply);
+  led.restriper.summarize(layouts, reply);
   reply.repair_bytes = led.waiting_bytes;
   reply.repaired_bytes = led.rate.total();
   reply.repair_rate = led.rate.per_second();
@@ -199,6 +226,9 @@ Task<bool> Repairer::round(LedShard& led) {
   if (!version || version != led.surveyed_version) {
     co_await background_.warm(led.shard, meta::reads_of_scan(kGroupPrefix));
     led.survey = Survey{load_groups(*queues->rows())};
+    co_await background_.warm(led.shard, meta::reads_of_scan(kStripeClassPrefix));
+    if (queues->rows() == nullptr) co_return false;
+    led.restriper.set_sums(load_stripe_classes(*queues->rows()));
   }
   led.surveyed_version = version;
 
@@ -245,7 +275,7 @@ Task<void> Repairer::add_lossy_jobs(LedShard& led, const Policy& policy, std::ve
   if (state == nullptr) co_return;
   std::vector<std::pair<int, SegmentId>> lossy;
   for (const auto& [segment, loss] : led.losses.all()) {
-    if (led.retry.contains(segment) || !policy.widest(loss.wanted)) continue;
+    if (led.retry.contains(segment) || !policy.least(loss.wanted)) continue;
     lossy.emplace_back(policy.spare(loss.layout, loss.holders, loss.lost), segment);
     if (!policy.is_worth_it(loss.layout, loss.wanted, loss.holders, 0)) led.waiting_bytes += loss.length;
   }
@@ -320,9 +350,14 @@ bool Repairer::must_choose_again(const LedShard& led) const {
   return background_.stopping || !led.reported.empty() || led.returns_seen != background_.watch.returns();
 }
 
+// A repair holds the whole segment in memory.
+const runtime::SharedSemaphore& Repairer::permits_for(const SegmentRecord& record) const {
+  return record.length > 2 * kSmallSegmentMax ? large_permits_ : permits_;
+}
+
 Task<bool> Repairer::run_job(LedShard& led, Job job, Replacement replacement, bool may_yield) {
   Replacement own = std::move(replacement);  // a parameter would last until the whole batch has ended
-  co_await own.acquire(permits_);
+  co_await own.acquire(permits_for(job.record));
   if (may_yield && must_choose_again(led)) co_return false;
   const bool is_done = co_await repair(led, job, &own);
   led.waiting_bytes -= std::min<u64>(led.waiting_bytes, job.record.length);
@@ -340,13 +375,11 @@ Task<bool> Repairer::repair(LedShard& led, Job job, Replacement* replacement) {
     outcome = co_await rebuilder_.replace(record, std::move(*holders), job.missing, replacement);
   const bool replaced_some = outcome != Outcome::failed;
   if (outcome == Outcome::failed) {
-    co_await replacement->acquire(permits_);
-    const std::vector<NodeId> candidates = nodes.writable();
-    const std::optional<Layout> layout = widest_layout(job.wanted, candidates.size(), nodes.total());
-    if (!layout) co_return false;
-    std::vector<NodeId> chosen =
-        choose_nodes(record.id, candidates, shards_of(*layout), nodes.sizes(), nodes.racks());
-    outcome = co_await rebuilder_.lay_out(record, job.lies, *layout, std::move(chosen));
+    co_await replacement->acquire(permits_for(record));
+    std::optional<Stripe> stripe =
+        nodes.layouts().place(record.id, job.wanted, record.length, nodes.writable());
+    if (!stripe) co_return false;
+    outcome = co_await rebuilder_.lay_out(record, job.lies, stripe->layout, std::move(stripe->nodes));
   }
   if (outcome == Outcome::done) {
     // A loss that was found after the job was made stays, until the inventory check has seen the new strips.

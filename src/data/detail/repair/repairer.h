@@ -17,7 +17,8 @@ class Repairer {
   Repairer(Background& background, Rebuilder& rebuilder)
       : background_(background),
         rebuilder_(rebuilder),
-        permits_(background.semaphores.get("repair", background.budget.repairs)) {}
+        permits_(background.semaphores.get("repair", background.budget.repairs)),
+        large_permits_(background.semaphores.get("large repair", background.budget.repairs / 4)) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   // A read found this copy lost or wrong: looks at its segment now. Returns false if nothing refers to the
   // copy.
@@ -44,13 +45,14 @@ class Repairer {
   runtime::Task<void> look_at_reported(LedShard& led);
   runtime::Task<bool> work_off(LedShard& led, std::vector<Job> jobs);
   bool must_choose_again(const LedShard& led) const;
+  const runtime::SharedSemaphore& permits_for(const SegmentRecord& record) const;
   runtime::Task<bool> run_job(LedShard& led, Job job, Replacement replacement, bool may_yield);
   runtime::Task<bool> repair(LedShard& led, Job job, Replacement* replacement);
 
   Background& background_;
   Rebuilder& rebuilder_;
   std::map<ShardId, LedShard*> led_;
-  runtime::SharedSemaphore permits_;  // over all shards of this node
+  runtime::SharedSemaphore permits_, large_permits_;  // over all shards of this node
 };
 
 }  // namespace claudefs::data

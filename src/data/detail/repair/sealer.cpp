@@ -6,7 +6,6 @@
 #include "base/log.h"
 #include "base/probe.h"
 #include "data/detail/background/segment_reads.h"
-#include "data/detail/index/placement.h"
 #include "data/detail/index/wanted.h"
 #include "data/messages.h"
 #include "runtime/rounds.h"
@@ -83,18 +82,18 @@ Task<bool> Sealer::seal(SegmentRecord record) {
   std::vector<NodeId> journals = record.journals;
   std::ranges::sort(journals, {}, [&](NodeId node) { return std::pair(!nodes.usable(node), node); });
   for (const NodeId journal : journals) {
-    const std::vector<NodeId> candidates = nodes.writable();
     const meta::ReadContext* state = background_.state(shard_of(record.id));
     if (state == nullptr) co_return false;
-    const std::optional<Layout> layout =
-        widest_layout(wanted_of(*state, record.id), candidates.size(), nodes.total());
-    if (!layout) co_return false;
+    const auto least_length = static_cast<u64>(std::max<i64>(record.live_bytes, 0));
+    const std::optional<Stripe> stripe =
+        nodes.layouts().place(record.id, wanted_of(*state, record.id), least_length, nodes.writable());
+    if (!stripe) co_return false;
     SealFromJournal message;
     message.segment = record.id;
     message.generation = background_.next_generation(record.generation);
-    message.data_shards = layout->data_shards;
-    message.parity_shards = layout->parity_shards;
-    message.nodes = choose_nodes(record.id, candidates, shards_of(*layout), nodes.sizes(), nodes.racks());
+    message.data_shards = stripe->layout.data_shards;
+    message.parity_shards = stripe->layout.parity_shards;
+    message.nodes = stripe->nodes;
     auto reply = co_await nodes.call(journal, message, kSealTimeout).result();
     const bool lacks_data = reply ? reply->message.length < record.live_bytes
                                   : reply.error().code == Errc::corrupt || reply.error().code == Errc::stale;
@@ -115,7 +114,7 @@ Task<bool> Sealer::seal(SegmentRecord record) {
       continue;
     }
     SealSegments op;
-    op.segments.push_back({record.id, message.generation, *layout, message.nodes, length});
+    op.segments.push_back({record.id, message.generation, stripe->layout, message.nodes, length});
     op.encrypted.push_back(reply->message.encrypted ? 1 : 0);
     const auto sealed = co_await background_.router.call(shard_of(record.id), std::move(op)).result();
     if (!sealed) co_return false;

@@ -61,7 +61,7 @@ Task<Result<WrittenSegment>> DirectWriter::write(std::vector<Buffer> pieces, Red
   std::vector<Buffer> shards;
   u32 generation = 0;
   for (;;) {
-    const TransferWindow::Slot slot = co_await TransferWindow::enter(window_, length);
+    std::optional slot(co_await TransferWindow::enter(window_, std::min(length, kSmallSegmentMax)));
     const std::vector<NodeId> candidates = search.candidates();
     if (!widest_layout(candidates.size(), nodes_.total())) {
       co_await search.next_round();
@@ -71,22 +71,27 @@ Task<Result<WrittenSegment>> DirectWriter::write(std::vector<Buffer> pieces, Red
       granted = co_await pool_.take(wanted);
       generation = 0;
     }
-    const std::optional<Layout> layout = widest_layout(granted->wanted, candidates.size(), nodes_.total());
-    if (*layout != encoded_as) {
-      shards = co_await encode_segment(env_, *layout, pieces, padded);
-      encoded_as = *layout;
+    std::optional<Stripe> stripe = nodes_.layouts().place(granted->id, granted->wanted, length, candidates);
+    if (!stripe) {  // the cluster has grown meanwhile
+      co_await search.next_round();
+      continue;
+    }
+    if (stripe->layout != encoded_as) {
+      shards = co_await encode_segment(env_, stripe->layout, pieces, padded);
+      encoded_as = stripe->layout;
     }
     // Every attempt has its own generation, so that shards of two attempts never mix.
     ++generation;
-    ShardTarget target{
-        granted->id, generation,
-        choose_nodes(granted->id, candidates, shards_of(*layout), nodes_.sizes(), nodes_.racks()), encrypted};
-    const std::vector<ShardFailure> failures =
-        co_await write_shards(env_, nodes_, target, shards, search.timeout(kShardWriteTimeout));
+    ShardTarget target{granted->id, generation, std::move(stripe->nodes), encrypted};
+    // All strips of a large segment together could block a slow link for longer than a session lasts.
+    const bool by_strip = length > kSmallSegmentMax;
+    if (by_strip) slot.reset();
+    const std::vector<ShardFailure> failures = co_await write_shards(
+        env_, nodes_, target, shards, search.timeout(kShardWriteTimeout), by_strip ? window_ : nullptr);
     if (failures.empty()) {
-      window_->note_arrived(length);
+      if (!by_strip) window_->note_arrived(length);
       WrittenSegment written;
-      written.sealed = {granted->id, generation, *layout, std::move(target.nodes), length};
+      written.sealed = {granted->id, generation, encoded_as, std::move(target.nodes), length};
       written.encrypted = encrypted;
       written.granted = granted->at;
       co_return written;

@@ -10,7 +10,6 @@
 
 namespace claudefs::data {
 
-inline constexpr u32 kSegmentMax = 2u << 20;
 inline constexpr runtime::Duration kWriteTimeLimit{60'000'000'000};
 
 struct WrittenSegment {

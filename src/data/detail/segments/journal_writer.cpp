@@ -19,7 +19,7 @@ constexpr runtime::Duration kAppendTimeout = 5s;
 Task<Result<Appended>> JournalWriter::append(std::vector<Buffer> pieces) {
   auto pending = std::make_shared<Pending>(env_.executor());
   for (const Buffer& piece : pieces) pending->bytes += static_cast<u32>(piece.size());
-  CFS_CHECK(pending->bytes <= kSegmentMax);
+  CFS_CHECK(pending->bytes <= kSmallSegmentMax);
   pending->pieces = std::move(pieces);
   queue_.push_back(pending);
   if (busy_ == lanes_ && lanes_ < kLanesMax) {
@@ -76,7 +76,7 @@ Task<Result<void>> JournalWriter::write_batch(std::optional<Open>& open, Batch& 
   const Buffer whole = Buffer::join(pieces);
   PlaceSearch search(env_, nodes_);
   for (;;) {
-    if (open && (env_.now() - open->granted.known_at > kOpenTime || open->length + bytes > kSegmentMax ||
+    if (open && (env_.now() - open->granted.known_at > kOpenTime || open->length + bytes > kSmallSegmentMax ||
                  open->granted.wanted != pool_.wanted()))
       open.reset();
     if (!open) {

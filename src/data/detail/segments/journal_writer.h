@@ -26,7 +26,8 @@ class JournalWriter {
                 runtime::Scope& scope)
       : env_(env), nodes_(nodes), pool_(pool), directory_(directory), scope_(scope), wake_(env.executor()) {}
   // When this ends, the data is durable on two nodes (in a cluster of one: on one), or on more if the volume
-  // wants to survive more failures. Takes at most kSegmentMax bytes together. Errors: no_space, unavailable.
+  // wants to survive more failures. Takes at most kSmallSegmentMax bytes together. Errors: no_space,
+  // unavailable.
   runtime::Task<Result<Appended>> append(std::vector<Buffer> pieces);
 
  private:

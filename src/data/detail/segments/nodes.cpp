@@ -74,6 +74,12 @@ bool Nodes::is_at_data_path_level() {
   return is_at_data_path_level_;
 }
 
+u32 Nodes::segment_bytes(Redundancy wanted) {
+  if (env_.now() >= segment_bytes_.until || wanted != segment_bytes_.wanted)
+    segment_bytes_ = {layouts().segment_bytes(wanted), wanted, env_.now() + kRefreshEvery};
+  return segment_bytes_.bytes;
+}
+
 void Nodes::avoid(NodeId node) { avoided_[node] = env_.now() + kAvoidTime; }
 
 void Nodes::note(AvoidedUntil& avoided, NodeId node, const Error& error) {

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "cluster/shard_call.h"
+#include "data/layouts.h"
 #include "net/transfer.h"
 #include "runtime/env.h"
 #include "runtime/scope.h"
@@ -49,6 +50,8 @@ class Nodes {
   std::map<NodeId, u64> sizes() const;          // how many bytes of shards each may hold
   const cluster::ClusterMap& map() const { return router_.map(); }
   bool is_at_data_path_level();  // cheap enough for each read
+  LayoutPolicy layouts() const { return LayoutPolicy(map()); }
+  u32 segment_bytes(Redundancy wanted);  // that of layouts(), cached for a second
   cluster::Racks racks() const { return router_.map().racks_of_nodes(); }
   std::size_t total() const { return router_.map().nodes.size(); }
   // Fetches the map again, unless that was done within the last second.
@@ -82,6 +85,11 @@ class Nodes {
   AvoidedUntil avoided_, avoided_for_store_;
   bool is_at_data_path_level_ = false;  // a level never falls
   runtime::Instant refreshed_{INT64_MIN / 2};
+  struct SegmentBytes {
+    u32 bytes = 0;
+    Redundancy wanted;
+    runtime::Instant until{INT64_MIN / 2};
+  } segment_bytes_;
 };
 
 }  // namespace claudefs::data

@@ -18,7 +18,24 @@ SegmentPool::SegmentPool(runtime::Env& env, cluster::Router& router, SessionId o
 
 Redundancy SegmentPool::wanted() const {
   const std::lock_guard lock(stock_->lock_);
-  return stock_->wanted_;
+  return stock_->wanted_.value_or(Redundancy{});
+}
+
+Task<Result<void>> SegmentPool::learn_wanted() {
+  const auto is_known = [this] {
+    const std::lock_guard lock(stock_->lock_);
+    return stock_->wanted_.has_value();
+  };
+  if (is_known()) co_return Result<void>();
+  const auto asking = co_await asking_.lock();
+  if (!is_known()) keep(co_await grant(next_count(), {}));
+  co_return Result<void>();
+}
+
+void SegmentPool::keep(std::span<const Granted> granted) {
+  const std::lock_guard lock(stock_->lock_);
+  for (const Granted& each : granted)
+    if (each.wanted == stock_->wanted_) stock_->ready_.push_back(each);
 }
 
 std::optional<Granted> SegmentPool::take_ready() {
@@ -43,9 +60,7 @@ Task<Result<Granted>> SegmentPool::take(Redundancy wanted) {
   if (!ready) {
     const std::vector<Granted> more = co_await grant(next_count(), {});
     ready = more.front();
-    const std::lock_guard lock(stock_->lock_);
-    if (ready->wanted == stock_->wanted_)
-      stock_->ready_.insert(stock_->ready_.end(), more.begin() + 1, more.end());
+    keep(std::span(more).subspan(1));
   }
   Granted granted = *ready;
   if (wanted.is_set()) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <deque>
+#include <span>
 
 #include "cluster/shard_call.h"
 #include "data/redundancy.h"
@@ -26,7 +27,7 @@ class SegmentPool {
     runtime::ThreadLock lock_;
     std::deque<Granted> ready_;
     u32 next_count_ = kGrantLeast;
-    Redundancy wanted_;
+    std::optional<Redundancy> wanted_;
   };
   SegmentPool(runtime::Env& env, cluster::Router& router, SessionId owner,
               std::shared_ptr<Stock> stock = nullptr);
@@ -36,13 +37,15 @@ class SegmentPool {
   runtime::Task<Result<Granted>> take(Redundancy wanted = {});
   // A segment that `journals` mirror.
   runtime::Task<Result<Granted>> grant_open(std::vector<NodeId> journals);
-  Redundancy wanted() const;  // as the last grant said
+  Redundancy wanted() const;                   // as the last grant said
+  runtime::Task<Result<void>> learn_wanted();  // gets the first grant ahead, if there was none
 
   static constexpr runtime::Duration kFresh{30'000'000'000};
 
  private:
   std::optional<Granted> take_ready();
   u32 next_count();
+  void keep(std::span<const Granted> granted);
   runtime::Task<Result<std::vector<Granted>>> grant(u32 count, std::vector<NodeId> journals);
   static constexpr u32 kGrantLeast = 2;
   static constexpr u32 kGrantMost = 32;

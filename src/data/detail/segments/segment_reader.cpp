@@ -33,8 +33,12 @@ bool has(ShardMask mask, unsigned place) { return (mask >> place & 1) != 0; }
 
 std::vector<ShardMask> suspects_of(unsigned places, unsigned count_max) {
   std::vector<ShardMask> out;
-  for (ShardMask mask = 1; mask < ShardMask{1} << places; ++mask)
-    if (static_cast<unsigned>(std::popcount(mask)) <= count_max) out.push_back(mask);
+  for (unsigned place = 0; place < places && count_max != 0; ++place) {
+    for (std::size_t i = out.size(); i-- != 0;)
+      if (static_cast<unsigned>(std::popcount(out[i])) < count_max)
+        out.push_back(out[i] | ShardMask{1} << place);
+    out.push_back(ShardMask{1} << place);
+  }
   std::ranges::sort(out, {}, [](ShardMask mask) { return std::pair(std::popcount(mask), mask); });
   return out;
 }

@@ -10,6 +10,8 @@ namespace claudefs::data {
 using namespace std::chrono_literals;
 using runtime::Task;
 
+constexpr i64 kTimeoutGrowsBy = 3;  // at most, so that a writer has time for another attempt
+
 Task<Result<std::vector<Buffer>>> encode_segment(runtime::Env& env, Layout layout, std::vector<Buffer> pieces,
                                                  Buffer padded) {
   struct Work {
@@ -34,17 +36,24 @@ Task<Result<std::vector<Buffer>>> encode_segment(runtime::Env& env, Layout layou
 }
 
 static Task<Result<void>> write_shard(Nodes& nodes, NodeId node, store::ShardKey key, Buffer shard,
-                                      runtime::Duration timeout, bool encrypted) {
+                                      runtime::Duration timeout, bool encrypted,
+                                      std::shared_ptr<TransferWindow> window) {
+  const u64 bytes = shard.size();
+  std::optional<TransferWindow::Slot> slot;
+  if (window != nullptr) slot.emplace(co_await TransferWindow::enter(window, bytes));
+  timeout *= std::clamp<i64>(static_cast<i64>(bytes / kSmallSegmentMax), 1, kTimeoutGrowsBy);
   ShardWrite message;
   message.key = key;
   message.writer = nodes.writer();
   co_await nodes.call(node, message, timeout, std::move(shard),
                       encrypted ? net::Protection::mac : net::Protection::tls);
+  if (window != nullptr) window->note_arrived(bytes);
   co_return Result<void>();
 }
 
 Task<std::vector<ShardFailure>> write_shards(runtime::Env& env, Nodes& nodes, ShardTarget target,
-                                             std::vector<Buffer> shards, runtime::Duration timeout) {
+                                             std::vector<Buffer> shards, runtime::Duration timeout,
+                                             std::shared_ptr<TransferWindow> window) {
   CFS_CHECK(shards.size() == target.nodes.size());
   std::vector<Task<Result<void>>> writes;
   std::vector<NodeId> to;
@@ -52,7 +61,8 @@ Task<std::vector<ShardFailure>> write_shards(runtime::Env& env, Nodes& nodes, Sh
     if (target.nodes[i] == NodeId{}) continue;
     const store::ShardKey key{target.segment, static_cast<u8>(i), target.generation};
     to.push_back(target.nodes[i]);
-    writes.push_back(write_shard(nodes, to.back(), key, std::move(shards[i]), timeout, target.encrypted));
+    writes.push_back(
+        write_shard(nodes, to.back(), key, std::move(shards[i]), timeout, target.encrypted, window));
   }
   std::vector<Result<void>> results = co_await runtime::join_all(env.executor(), std::move(writes));
   std::vector<ShardFailure> failures;

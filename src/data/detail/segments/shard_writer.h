@@ -3,6 +3,7 @@
 
 #include "codec/erasure.h"
 #include "data/detail/segments/nodes.h"
+#include "data/detail/segments/transfer_window.h"
 #include "data/operations.h"
 
 namespace claudefs::data {
@@ -22,9 +23,11 @@ struct ShardTarget {
   std::vector<NodeId> nodes;  // one for each shard; node 0: this one is not written
   bool encrypted = false;     // as in SegmentRecord
 };
-// Writes all shards in parallel and returns those that failed. If none did, all are durable.
+// Writes all shards in parallel and returns those that failed. If none did, all are durable. With a `window`,
+// each waits for room in it. `timeout` grows for shards that are longer than a small segment.
 runtime::Task<std::vector<ShardFailure>> write_shards(runtime::Env& env, Nodes& nodes, ShardTarget target,
-                                                      std::vector<Buffer> shards, runtime::Duration timeout);
+                                                      std::vector<Buffer> shards, runtime::Duration timeout,
+                                                      std::shared_ptr<TransferWindow> window = nullptr);
 
 struct HeldShard {
   NodeId node{};

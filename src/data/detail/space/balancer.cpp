@@ -56,7 +56,8 @@ BalancePlan Balancer::plan() const {
     if (up && node.stats.disk_fault.empty())
       rooms.push_back({node.id, node.stats.shard_bytes, node.stats.shard_bytes_max});
   }
-  const std::optional<Layout> layout = widest_layout(rooms.size(), background_.nodes.total());
+  const std::optional<Layout> layout =
+      background_.nodes.layouts().choose({}, kSegmentMax, background_.nodes.writable_by_map());
   if (!layout) return {};
   limit_by_racks(rooms, shards_of(*layout), background_.nodes.racks());
   return plan_balance(rooms, shards_of(*layout), tolerance_);
@@ -113,8 +114,14 @@ const Copysets& Balancer::ring_copysets() {
   if (background_.env.now() < ring_valid_until_) return ring_;
   ring_valid_until_ = background_.env.now() + kBalanceTime;
   const std::vector<NodeId> nodes = background_.nodes.writable_by_map();
-  ring_ = all_copysets(nodes, shards_of(policy_layout(nodes.size())), background_.nodes.sizes(),
-                       background_.nodes.racks());
+  const LayoutPolicy layouts = background_.nodes.layouts();
+  std::set<std::size_t> widths;
+  for (const LengthClass& each : kLengthClasses)
+    if (const std::optional<Layout> layout = layouts.choose({}, each.length, nodes))
+      widths.insert(shards_of(*layout));
+  ring_.clear();
+  for (const std::size_t width : widths)
+    ring_.merge(all_copysets(nodes, width, background_.nodes.sizes(), background_.nodes.racks()));
   return ring_;
 }
 

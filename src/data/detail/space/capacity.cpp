@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "data/detail/index/placement.h"
+#include "data/layouts.h"
 
 namespace claudefs::data {
 namespace {
@@ -20,10 +21,9 @@ u64 until_full(const cluster::NodeStats& stats) {
   return until_full(stats.shard_bytes_max, stats.shard_bytes + stats.journal_bytes);
 }
 
-u64 content_fitting(const std::vector<u64>& nodes) {
+u64 content_fitting(const std::vector<u64>& nodes, Layout layout) {
   const u64 sum = std::accumulate(nodes.begin(), nodes.end(), u64{0});
   if (nodes.size() <= 1) return sum;
-  const Layout layout = policy_layout(nodes.size());
   // Content must survive the loss of the largest node, so it must also fit into the others.
   return std::min<u64>(sum / shards_of(layout) * layout.data_shards, sum - std::ranges::max(nodes));
 }
@@ -43,7 +43,8 @@ Capacity capacity_of(const cluster::ClusterMap& map) {
     total.push_back(until_full(node.stats.shard_bytes_max, 0));
     free.push_back(until_full(node.stats));
   }
-  return {content_fitting(total), content_fitting(free)};
+  const Layout layout = std::max(policy_layout(map.nodes.size()), LayoutPolicy(map).target());
+  return {content_fitting(total, layout), content_fitting(free, layout)};
 }
 
 bool is_cluster_full(const cluster::ClusterMap& map) {

@@ -98,7 +98,9 @@ Task<Result<void>> BlobRewriter::rewrite(ShardId shard, BlobId* cursor) {
     if (use.age < store_.pace.rewrite_after || !is_mostly_dead(use)) continue;
     if (!tier) tier = co_await background_.router.call(ShardId{0}, meta::FindTier());
     if (!pays_to_rewrite(use, *tier)) continue;
-    if (batches.back().segments.size() + inside.size() > kBlobSegmentsMost) batches.emplace_back();
+    u64 bytes = 0;
+    for (const StoredSegment& one : inside) bytes += one.record.length;
+    if (!batches.back().has_room_for(inside.size(), bytes)) batches.emplace_back();
     batches.back().replaces.push_back(id);
     for (StoredSegment& one : inside) batches.back().segments.push_back(std::move(one.record));
   }

@@ -11,9 +11,9 @@ namespace claudefs::data {
 using namespace std::chrono_literals;
 using runtime::Task;
 
-constexpr std::size_t kStoreReadersMost = 2;  // nodes that are asked, one after the other
-constexpr u64 kStrideMost = 3;                // from one segment to the next in one request; 1: no gap
-constexpr u64 kMemory = 80_MiB;
+constexpr std::size_t kStoreReadersMost = 2;       // nodes that are asked, one after the other
+constexpr u64 kStrideMost = 3;                     // from one segment to the next in one request; 1: no gap
+constexpr u64 kMemory = 64_MiB + 2 * kSegmentMax;  // what readers announce, and the segments at its ends
 constexpr runtime::Duration kLeaveWithin = 5s;
 constexpr runtime::Duration kKeptFor = 10s;  // what was read, after the last read
 // A client that does not reach the store tries again so much later. Its reads never wait for a try.

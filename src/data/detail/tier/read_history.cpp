@@ -13,7 +13,7 @@ static SegmentTotals segment_totals_of(const meta::ReadContext& state) {
 
 std::vector<SegmentId> ReadHistory::add(const meta::ReadContext& state, const ReportReads& report,
                                         runtime::Instant now) {
-  const u64 on_flash = segment_totals_of(state).flash_bytes / kSegmentMax;
+  const u64 on_flash = segment_totals_of(state).flash_bytes / kSmallSegmentMax;
   frequencies.set_capacity(on_flash);
   window.set_capacity(on_flash);
   std::vector<SegmentId> repeated;

@@ -4,8 +4,8 @@
 
 #include "base/mutant.h"
 #include "base/probe.h"
-#include "data/detail/segments/direct_writer.h"
 #include "data/detail/segments/segment_content.h"
+#include "data/layouts.h"
 
 namespace claudefs::data {
 
@@ -29,7 +29,7 @@ Task<Result<Buffer>> StoredSegments::read(SegmentId segment) {
 
 void StoredSegments::expect(SegmentId first, u32 count) {
   for (u32 at = 0; at < count; ++at) {
-    const u64 room = memory_ / kSegmentMax;
+    const u64 room = memory_ / std::max<u64>(longest_lately_, kSmallSegmentMax);
     const u64 most = std::min<u64>(count - at, room - std::min<u64>(room, awaited_.size()));
     u32 wanted = 0;
     while (wanted < most && !has_or_awaits(behind(first, at + wanted))) ++wanted;
@@ -47,6 +47,7 @@ void StoredSegments::begin(SegmentId first, u32 count) {
 
 Task<void> StoredSegments::fetch_all(SegmentId first, u32 count) {
   const Take take = [this](SegmentId segment, Buffer content) {
+    longest_lately_ = std::max<u64>(longest_lately_ / 8 * 7, content.size());
     known_.put(segment, content, content.size());
     settle(segment, std::move(content));
   };

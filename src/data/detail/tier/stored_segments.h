@@ -49,6 +49,7 @@ class StoredSegments {
 
   runtime::Scope& scope_;
   const u64 memory_;
+  u64 longest_lately_ = 0;  // of the segments that came; it stands for those that are awaited
   Lru<SegmentId, Buffer> known_;
   const Fetch fetch_;
   std::map<SegmentId, AwaitedPtr> awaited_;

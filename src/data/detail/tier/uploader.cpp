@@ -91,6 +91,11 @@ bool Uploader::lags(ShardId shard) const {
   return figures != figures_.end() && figures->second.unstored != 0 && store_.is_room_short(background_);
 }
 
+bool Uploader::Batch::has_room_for(std::size_t count, u64 bytes) const {
+  for (const SegmentRecord& record : segments) bytes += record.length;
+  return segments.size() + count <= kBlobSegmentsMost && kBlobHeadBytes + bytes <= kBlobBytesMost;
+}
+
 // Groups what waits into objects. The last one may be small; then it waits until its oldest segment is due.
 Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard, runtime::Instant* tiered_at) {
   Round round;
@@ -128,8 +133,9 @@ Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard, runtime::Inst
   const auto repeated = std::ranges::unique(round.segments, {}, &SegmentRecord::id);
   round.segments.erase(repeated.begin(), repeated.end());
   std::vector<Batch> batches(1);
+  const u32 last_length = round.segments.empty() ? 0 : round.segments.back().length;
   for (SegmentRecord& record : round.segments) {
-    if (batches.back().segments.size() == kBlobSegmentsMost) batches.emplace_back();
+    if (!batches.back().has_room_for(1, record.length)) batches.emplace_back();
     batches.back().segments.push_back(std::move(record));
   }
   const Hlc oldest = round.segments.empty() ? Hlc{~u64{0}} : batches.back().segments.front().granted;
@@ -137,9 +143,8 @@ Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard, runtime::Inst
   const bool is_wanted = oldest <= wanted && wanted < figures.began && wanted < figures.oldest_open;
   figures_[shard] = figures;
   // When room is short, nothing waits for company.
-  const bool is_due = batches.back().segments.size() == kBlobSegmentsMost ||
-                      store_.is_room_short(background_) || is_wanted ||
-                      later(oldest, store_.pace.store_after) <= background_.wall();
+  const bool is_due = !batches.back().has_room_for(1, last_length) || store_.is_room_short(background_) ||
+                      is_wanted || later(oldest, store_.pace.store_after) <= background_.wall();
   if (batches.back().segments.empty() || !is_due) batches.pop_back();
   co_return batches;
 }

@@ -27,6 +27,7 @@ class Uploader {
   struct Batch {  // becomes one object
     std::vector<SegmentRecord> segments;
     std::vector<BlobId> replaces;  // where they lie now; empty: they are not stored yet
+    bool has_room_for(std::size_t count, u64 bytes) const;  // so many more segments
   };
   runtime::Task<Result<void>> store(ShardId shard, Batch batch);
 

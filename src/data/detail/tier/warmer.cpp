@@ -73,9 +73,9 @@ std::optional<Warmer::Promotion> Warmer::plan(ShardId shard, SegmentId segment) 
   if (!record || record->state != SegmentState::away) return std::nullopt;
   const Redundancy wanted = wanted_in(load_wants(state, {*record}), segment);
   const Nodes& nodes = background_.nodes;
-  const std::optional<Layout> layout = widest_layout(wanted, nodes.writable().size(), nodes.total());
-  if (!layout) return std::nullopt;
-  return Promotion{std::move(*record), *layout};
+  std::optional<Stripe> stripe = nodes.layouts().place(segment, wanted, record->length, nodes.writable());
+  if (!stripe) return std::nullopt;
+  return Promotion{std::move(*record), stripe->layout, std::move(stripe->nodes)};
 }
 
 Task<bool> Warmer::promote(ShardId shard, SegmentId segment, bool wanted) {
@@ -103,11 +103,8 @@ Task<bool> Warmer::promote(ShardId shard, SegmentId segment, bool wanted) {
 Task<bool> Warmer::warm(ShardId shard, SegmentId segment) {
   std::optional<Promotion> planned = plan(shard, segment);
   if (!planned) co_return false;
-  const Nodes& nodes = background_.nodes;
-  std::vector<NodeId> chosen =
-      choose_nodes(segment, nodes.writable(), shards_of(planned->layout), nodes.sizes(), nodes.racks());
   const Rebuilder::Outcome outcome =
-      co_await rebuilder_.lay_out(std::move(planned->record), 0, planned->layout, std::move(chosen));
+      co_await rebuilder_.lay_out(std::move(planned->record), 0, planned->layout, std::move(planned->nodes));
   if (outcome != Rebuilder::Outcome::done) co_return false;
   CFS_PROBE(data_segment_warmed, "a segment comes back to flash that is read often or wanted");
   co_return true;

@@ -23,6 +23,7 @@ class Warmer {
   struct Promotion {
     SegmentRecord record;
     Layout layout;
+    std::vector<NodeId> nodes;
   };
   double fill_limit(bool wanted) const;
   bool is_below(double limit, u64 unreported = 0) const;
