@@ -18,6 +18,7 @@ struct ConnectOptions {
   runtime::Duration connect_timeout = std::chrono::seconds(30);
   runtime::Duration timeout = std::chrono::seconds(120);  // of an operation, while the cluster is unavailable
   u64 cache_bytes = 64_MiB;
+  u64 map_bytes = data::ChunkIo::Options().pieces_bytes;
   client::Options files;
 };
 

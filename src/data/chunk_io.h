@@ -87,12 +87,18 @@ class ChunkIo {
   // Returns `length` bytes of the plain chunk, as well verified. For reads that are no part of a sequence: if
   // the chunk has a proof or was read so before, it fetches little more than these bytes. Errors: as read().
   virtual runtime::Task<Result<Buffer>> read_part(meta::ChunkRef ref, u32 offset, u32 length) = 0;
+  // The same for a reader that is known to skip the rest of the chunk, however often it comes back.
+  virtual runtime::Task<Result<Buffer>> read_only_part(meta::ChunkRef ref, u32 offset, u32 length) {
+    return read_part(ref, offset, length);
+  }
 
   // These will be read soon, so their places are looked up. What of it lies in the object store alone begins
   // to come: that takes longer than from flash, and costs less in large pieces.
   virtual void expect(std::vector<meta::ChunkRef> /*chunks*/) {}
   // Some of these may be read, in any order. Looks up their places, so that a read takes one round trip.
   virtual void prefetch_places(std::vector<meta::ChunkRef> /*chunks*/) {}
+  // `places`: of a meta::PlacedExtentsReply. A wrong one costs a read another attempt.
+  virtual void take_hints(const Buffer& /*places*/) {}
   // True if a recent read had to go to the object store.
   virtual bool reads_cold_data() const { return false; }
 

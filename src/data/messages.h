@@ -98,11 +98,63 @@ struct ShardRead {  // reply payload: the bytes
   u32 part_length = 0;
   bool may_be_trimmed() const { return part_length != 0; }
   u64 total_length() const { return u64{length} + second_length; }
+  bool may_return(u64 bytes) const {
+    return bytes <= total_length() && bytes >= (may_be_trimmed() ? second_length : total_length());
+  }
   u64 bulk_bytes(const Buffer&) const { return may_be_trimmed() ? 0 : total_length(); }
   static auto fields(auto& self) {
     return field_list(self.key, self.offset, self.length, self.payer, self.skip_checksums, self.second_offset,
                       self.second_length, self.part_offset, self.part_length);
   }
+};
+// Several ShardReads with `skip_checksums`, which succeed or fail one by one. Errors: too_big; unsupported
+// from release 0.4.0 and older.
+struct ShardReadMany {  // reply payload: the bytes of those that succeed, in order
+  static constexpr u16 kMethod = 0x031c;
+  static constexpr std::size_t kMaxReads = 64;
+  static constexpr u64 kMaxBytes = 2_MiB;  // before any is trimmed
+  struct Read {
+    store::ShardKey key;
+    u32 offset = 0, length = 0, second_offset = 0, second_length = 0, part_offset = 0, part_length = 0;
+    static Read of(const ShardRead& read) {
+      return {read.key,           read.offset,      read.length,     read.second_offset,
+              read.second_length, read.part_offset, read.part_length};
+    }
+    ShardRead alone() const {
+      return {.key = key,
+              .offset = offset,
+              .length = length,
+              .skip_checksums = true,
+              .second_offset = second_offset,
+              .second_length = second_length,
+              .part_offset = part_offset,
+              .part_length = part_length};
+    }
+    static auto fields(auto& self) {
+      return field_list(self.key, self.offset, self.length, self.second_offset, self.second_length,
+                        self.part_offset, self.part_length);
+    }
+  };
+  struct Outcome {
+    Errc code = Errc::ok;
+    u32 length = 0;
+    static auto fields(auto& self) { return field_list(self.code, self.length); }
+  };
+  struct Reply {
+    std::vector<Outcome> outcomes;
+    static auto fields(auto& self) { return field_list(self.outcomes); }
+  };
+  std::vector<Read> reads;
+  SessionId payer{};  // as in ShardRead
+  u64 bulk_bytes(const Buffer&) const {
+    u64 bytes = 0;
+    for (const Read& read : reads) {
+      if (read.alone().may_be_trimmed()) return 0;
+      bytes += read.alone().total_length();
+    }
+    return bytes;
+  }
+  static auto fields(auto& self) { return field_list(self.reads, self.payer); }
 };
 struct ShardRemove {
   static constexpr u16 kMethod = 0x0312;

@@ -63,6 +63,8 @@ class ShardMachine : public raft::StateMachine {
   virtual void set_restore_listener(std::function<void()> /*listener*/) {}
   // Called when a command stores a row of Table::retention, before the reader shows it.
   virtual void set_retention_listener(std::function<void()> /*listener*/) {}
+  // Called when rows of a file's extents are written or removed. 0: those of any file.
+  virtual void set_extent_listener(std::function<void(InodeId)> /*listener*/) {}
   // Direct read access for leader tasks (after a barrier). Valid until the next suspension.
   virtual const ReadContext& reader() const = 0;
   // Calls `take` once, with the state as it was between the last command of the time up to `order.at` and the

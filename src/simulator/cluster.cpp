@@ -338,6 +338,7 @@ client::ClusterMount::Settings Cluster::mount_settings(std::string volume, clien
     if (!server->wants_place) settings.seeds.push_back(fmt::format("{}:7000", server->machine->name()));
   settings.chunks.cache_bytes = 1_MiB;
   settings.files.long_read_bytes = 1;  // files are small, and seldom read in order
+  settings.files.large_chunks_from = 1_MiB;
   settings.files.volume = std::move(volume);
   settings.files.names = names;
   settings.files.random_delegation = options_.random_delegation;

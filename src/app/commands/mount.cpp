@@ -14,7 +14,6 @@
 #include "access/fuse/kernel_probe.h"
 #include "app/cli.h"
 #include "app/mount/container_init.h"
-#include "app/mount/mount_budgets.h"
 #include "app/mount/mount_options.h"
 #include "app/mount/mount_paths.h"
 #include "app/mount/passthrough_directory.h"
@@ -24,6 +23,7 @@
 #include "app/process/process.h"
 #include "app/server/server_budgets.h"
 #include "base/log.h"
+#include "bootstrap/mount_budgets.h"
 #include "manage/core/cluster_access.h"
 #include "manage/local/mount_socket.h"
 #include "manage/reports/text.h"
@@ -198,7 +198,7 @@ Result<MountDaemonOptions> daemon_options(MountFlags options) {
     if (!path->empty()) *path = absolute_path(*path);
   out.seeds = with_addresses_of(out.spec, {source.address});
   out.volume = source.volume;
-  const MountBudget budget = mount_budget(probe_hardware());
+  const bootstrap::MountBudget budget = bootstrap::mount_budget(probe_hardware());
   const auto memory = [](std::string_view option, const std::string& text, u64 otherwise) -> Result<u64> {
     return text.empty() ? otherwise : parse_memory(option, text, kMemoryLeast);
   };

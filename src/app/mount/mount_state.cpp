@@ -5,12 +5,12 @@
 #include <fmt/format.h>
 
 #include "app/mount/client_metrics.h"
-#include "app/mount/mount_budgets.h"
 #include "app/mount/mount_page_cache.h"
 #include "app/mount/unmount_sync.h"
 #include "app/process/process.h"
 #include "app/process/transport.h"
 #include "base/log.h"
+#include "bootstrap/mount_budgets.h"
 #include "manage/core/cluster_access.h"
 #include "manage/core/enrolment.h"
 
@@ -54,7 +54,7 @@ client::ClusterMount::Settings settings_of(const Mount& mount) {
   out.connect_within = options.connect_within;
   out.patience = kForever;
   out.chunks.cache_bytes = options.cache_bytes;
-  const MountBudget budget = mount_budget(probe_hardware());
+  const bootstrap::MountBudget budget = bootstrap::mount_budget(probe_hardware());
   out.chunks.pieces_bytes = budget.map_bytes;
   out.files.held_names_bytes = budget.names_bytes;
   out.chunks.disk = mount.disk_cache.get();

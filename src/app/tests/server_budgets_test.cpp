@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "app/mount/kernel_readahead.h"
-#include "app/mount/mount_budgets.h"
+#include "bootstrap/mount_budgets.h"
 
 namespace claudefs::app {
 namespace {
@@ -35,24 +35,25 @@ TEST(ServerBudgets, AnExplicitCacheAlsoBoundsTheWriteBuffers) {
 }
 
 TEST(MountBudgets, FollowTheHardware) {
-  const MountBudget large = mount_budget({512_GiB, 32}), usual = mount_budget({16_GiB, 2});
+  const bootstrap::MountBudget large = bootstrap::mount_budget({512_GiB, 32}),
+                               usual = bootstrap::mount_budget({16_GiB, 2});
   EXPECT_EQ(large.cache_bytes, 1_GiB);
   EXPECT_EQ(large.dirty_bytes, 512_MiB);
   EXPECT_EQ(usual.cache_bytes, 64_MiB);
   EXPECT_EQ(usual.dirty_bytes, 64_MiB);
   EXPECT_EQ(usual.map_bytes, 128_MiB) << "which the tests of a file of 100 GiB assume";
-  EXPECT_EQ(mount_budget({4_GiB, 64}).cache_bytes, 128_MiB);
-  EXPECT_EQ(mount_budget({512_MiB, 64}).dirty_bytes, 32_MiB);
+  EXPECT_EQ(bootstrap::mount_budget({4_GiB, 64}).cache_bytes, 128_MiB);
+  EXPECT_EQ(bootstrap::mount_budget({512_MiB, 64}).dirty_bytes, 32_MiB);
 }
 
 TEST(MountBudgets, LeaveMostOfASmallCgroupFree) {
   for (const u64 memory : {128_MiB, 256_MiB, 512_MiB, 1_GiB, 2_GiB}) {
-    const MountBudget budget = mount_budget({memory, 64});
+    const bootstrap::MountBudget budget = bootstrap::mount_budget({memory, 64});
     // The other caches of locations take up to three times `map_bytes`.
     EXPECT_LE(budget.cache_bytes + budget.dirty_bytes + 4 * budget.map_bytes + budget.names_bytes,
               memory / 3);
   }
-  EXPECT_EQ(mount_budget({2_GiB, 2}).names_bytes, 96_MiB);
+  EXPECT_EQ(bootstrap::mount_budget({2_GiB, 2}).names_bytes, 96_MiB);
 }
 
 TEST(MountBudgets, KernelReadaheadFollowsTheReads) {

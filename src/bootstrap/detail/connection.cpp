@@ -55,6 +55,7 @@ client::ClusterMount::Settings Connection::settings_for(const cluster::ClusterSp
   settings.connect_within = 2 * options_.connect_timeout;  // start_within() ends it
   settings.patience = options_.timeout;
   settings.chunks.cache_bytes = options_.cache_bytes;
+  settings.chunks.pieces_bytes = options_.map_bytes;
   settings.chunks.signed_gets = signed_gets_.get();
   settings.files = options_.files;
   return settings;

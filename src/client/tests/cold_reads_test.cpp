@@ -1,5 +1,7 @@
 // Goal: cold reads by name, in random order or at a stride take few round trips, and never return old bytes.
 // Method: one client of a simulated cluster writes and unmounts, and another one reads.
+#include <deque>
+
 #include "client/detail/read/read_stride.h"
 #include "client/tests/held_fixture.h"
 #include "meta/content_lookup.h"
@@ -154,9 +156,9 @@ TEST_F(ColdReadsTest, strided_records_are_fetched_ahead) {
     ASSERT_EQ(Buffer::join(got.pieces).text(), all.substr(offset, length));
     cluster.world.run_for(2ms);
   }
-  // Each record touches three chunks. The fake counts both the prefetch and the read.
-  EXPECT_GE(b.chunks->stats().chunks_read, 3 * (kRecords / 2 + kRecords / 2));
-  EXPECT_LE(b.chunks->stats().chunks_read, 3 * (kRecords / 2 + kRecords));
+  // Each record touches three chunks. A read takes what was fetched ahead for it.
+  EXPECT_GE(b.chunks->stats().chunks_read, 3 * (kRecords / 2 + 4));
+  EXPECT_LE(b.chunks->stats().chunks_read, 3 * kRecords);
 }
 
 TEST(ReadStride, predicts_each_record_once_although_reads_are_rounded_to_pages) {
@@ -175,6 +177,23 @@ TEST(ReadStride, predicts_each_record_once_although_reads_are_rounded_to_pages) 
   }
   EXPECT_GE(covered, 980u);
   EXPECT_LE(told.size(), 1000u);
+}
+
+TEST(ReadStride, predicts_any_stride_that_linux_rounds) {
+  for (const u64 step : {100'000, 188'032, 188'420, 188'416 + 2048, 190'001, 192'500, 1'000'003}) {
+    ReadStride stride;
+    std::deque<meta::ByteRange> told;
+    u64 missed = 0;
+    for (u64 i = 0; i < 3000; ++i) {
+      const u64 at = 777 + i * step, offset = at / kPage * kPage,
+                end = (at + kRecord + kPage - 1) / kPage * kPage;
+      missed +=
+          told.empty() || offset < told.front().offset || end > told.front().offset + told.front().length;
+      if (!told.empty()) told.pop_front();
+      std::ranges::copy(stride.note(offset, end, 1_GiB * 8, {4_MiB, i * kRecord}), std::back_inserter(told));
+    }
+    EXPECT_LT(missed, 3000u / 10) << step;
+  }
 }
 
 TEST(ReadStride, streams_and_random_reads_cause_nothing) {

@@ -147,6 +147,19 @@ TEST(ExtentCache, ContentInExtentsCountsTowardsTheLimit) {
   EXPECT_EQ(cache.worth_asking_for(40_MiB), 128_KiB) << "more would be dropped before it is used";
 }
 
+TEST(ExtentCache, AFullCacheForgetsOnlyARange) {
+  constexpr u64 kLimit = 1_MiB, kExtent = 128_KiB, kSize = 2_GiB;
+  ExtentCache cache;
+  for (u64 at = 0; at < kSize; at += kExtent) {
+    cache.make_room(kLimit);
+    cache.learn(at, at + kExtent, {chunk(at, kExtent)});
+    ASSERT_LE(cache.memory(), kLimit + 1_KiB);
+    ASSERT_FALSE(cache.first_unknown(at - std::min(at, 512_MiB), at + kExtent)) << at;
+  }
+  for (u64 at = 0; at < kSize; at += kExtent)
+    ASSERT_EQ(cache.in(at, at + 1).empty(), cache.first_unknown(at, at + 1).has_value()) << at;
+}
+
 TEST(ExtentCache, WhatIsOnlyWrittenTakesLittleMemory) {
   ExtentCache cache;
   for (u64 i = 0; i < 10'000; ++i)

@@ -35,6 +35,20 @@ void expect_equal(const std::vector<PlannedExtent>& a, const std::vector<Planned
   }
 }
 
+TEST(FlushPlan, ChunksBehindAnOffsetAreLarge) {
+  sim::RandomStream random(1, "flush plan");
+  const Buffer stream = noise(random, 5_MiB);
+  const FlushPlan plan = plan_flush({{0, in_pieces(random, stream, 300'000), true}}, 1_MiB);
+  expect_equal(plan.extents, plan_flush({{0, whole(stream), true}}, 1_MiB).extents);
+  u64 end = 0;
+  for (const PlannedExtent& extent : plan.extents) {
+    EXPECT_EQ(extent.bytes, stream.slice(end, extent.bytes.size()));
+    EXPECT_EQ(extent.bytes.size() == kLargeChunk, extent.offset >= 1_MiB);
+    end += extent.bytes.size();
+  }
+  EXPECT_EQ(plan.kept.at(0).bytes, stream.slice(end));
+}
+
 TEST(FlushPlan, HowTheBytesWereWrittenChangesNothing) {
   for (u64 seed = 1; seed <= 60; ++seed) {
     sim::RandomStream random(seed, "flush plan");

@@ -19,6 +19,7 @@
 #include "data/detail/reduction/sketch_buffer.h"
 #include "data/detail/repair/repairer.h"
 #include "data/detail/repair/sealer.h"
+#include "data/detail/segments/segment_locator.h"
 #include "data/detail/space/balancer.h"
 #include "data/detail/space/compactor.h"
 #include "data/detail/space/outlook.h"
@@ -33,6 +34,7 @@
 #include "data/detail/tier/uploader.h"
 #include "data/detail/tier/warmer.h"
 #include "data/ops/ops.h"
+#include "meta/extent_places.h"
 #include "meta/level.h"
 #include "runtime/reactors.h"
 #include "runtime/rounds.h"
@@ -107,7 +109,8 @@ struct Core {
         blob_checker(background, cold),
         blob_rewriter(background, cold, uploader),
         warmer(background, cold, rebuilder, evictor),
-        flash_keeper(background, cold) {}
+        flash_keeper(background, cold),
+        locator(parts.env, parts.router) {}
   HomeClaims home_claims{kMaxHomeClaims};
   Nodes nodes;
   SegmentReader reader;
@@ -136,6 +139,7 @@ struct Core {
   BlobRewriter blob_rewriter;
   Warmer warmer;
   FlashKeeper flash_keeper;
+  SegmentLocator locator;
 };
 using CorePtr = std::shared_ptr<Core>;
 
@@ -213,6 +217,10 @@ Task<Result<Buffer>> find_safe_point(CorePtr core, meta::ShardService*, ShardId,
 Task<Result<Buffer>> match_sketches(CorePtr core, meta::ShardService*, ShardId shard, Buffer body) {
   MatchSketches op = co_await wire::decode<MatchSketches>(body);
   co_return wire::encode(co_await core->sketches.match(shard, std::move(op)));
+}
+Task<Result<Buffer>> locate_segments(CorePtr core, meta::ShardService*, ShardId, Buffer body) {
+  meta::LocateSegments op = co_await wire::decode<meta::LocateSegments>(body);
+  co_return wire::encode(co_await core->locator.locate(std::move(op.segments)));
 }
 // Writers send this for all their chunks. If none is known, there is nothing to pin, so nothing is proposed.
 // A stale answer costs only a duplicate, so no read barrier wakes a quiescent group for it.
@@ -298,6 +306,7 @@ void add_leader_work(const NodeService::Parts& parts, const CorePtr& core) {
   add_procedure(parts.service, core, ReportBadCopy::kKind, take_report);
   add_procedure(parts.service, core, FindSafePoint::kKind, find_safe_point);
   add_procedure(parts.service, core, MatchSketches::kKind, match_sketches);
+  add_procedure(parts.service, core, meta::LocateSegments::kKind, locate_segments);
   add_procedure(parts.service, core, FindHome::kKind, answer_find_home);
   add_procedure(parts.service, core, WarmSegments::kKind, warm);
   add_procedure(parts.service, core, ReportReads::kKind, count_reads);

@@ -13,10 +13,11 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   using namespace claudefs::data;
   wire::require_round_trips<
       JournalAppend, JournalRead, SealFromJournal, SealFromJournalReply, JournalDrop, ShardWrite, ShardRead,
-      ShardRemove, ShardHolds, ShardHoldsReply, SumStrips, SumStrips::Reply, SweepStrips, ReserveSpace,
-      ReserveSpaceReply, StoredRead, StoredExpect, StoredLeave, StoredLeaveReply, SegmentRecord, ChunkPlaces,
-      ChunkRecord, SketchRecord, MatchSketches, PinBasesReply, ReduceChunks, cluster::ShardRequest,
-      cluster::ShardReply, cluster::Heartbeat, cluster::ClusterMap>(std::as_bytes(std::span(data, size)));
+      ShardReadMany, ShardRemove, ShardHolds, ShardHoldsReply, SumStrips, SumStrips::Reply, SweepStrips,
+      ReserveSpace, ReserveSpaceReply, StoredRead, StoredExpect, StoredLeave, StoredLeaveReply, SegmentRecord,
+      ChunkPlaces, ChunkRecord, SketchRecord, MatchSketches, PinBasesReply, ReduceChunks,
+      cluster::ShardRequest, cluster::ShardReply, cluster::Heartbeat, cluster::ClusterMap>(
+      std::as_bytes(std::span(data, size)));
   wire::require_round_trips<ReportReads, ReadTrace>(std::as_bytes(std::span(data, size)));
   return 0;
 }

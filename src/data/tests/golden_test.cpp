@@ -120,6 +120,7 @@ TEST(Golden, OperationsAndMessagesOfTheDataPlane) {
   OPERATION(SumStrips);
   OPERATION(SweepStrips);
   OPERATION(BatchReplaceShards);
+  OPERATION(ShardReadMany);
 #undef OPERATION
 }
 

@@ -137,6 +137,19 @@ TEST(PieceRead, TheFirstReadOfACompressedChunkIsOneRequestForOnePiece) {
   }
 }
 
+TEST(PieceRead, ALargeCompressedChunkIsReadInPiecesAlsoWhereItSpansStrips) {
+  CompressedRig rig(0);
+  const std::vector<Buffer> small = tables(30);
+  for (auto next = small.begin(); next != small.end(); next += 6)
+    rig.plain.push_back(Buffer::join(std::vector(next, next + 6)));
+  rig.stored = rig.store(rig.plain);
+  rig.restart_client();
+  rig.expect_part_of_each(70'000);
+  EXPECT_EQ(rig.io->stats().chunks_read, 0u);
+  EXPECT_GT(rig.client.calls, 5u) << "one spans two strips";
+  EXPECT_LT(rig.client.received, 5 * 32_KiB);
+}
+
 TEST(PieceRead, ACompressedChunkWithoutAProofIsOneRequestToo) {
   CompressedRig rig(20, {.in_pieces = false});
   rig.refer({{rig.stored.chunks.back()}}, -1);  // so that the segment seems to have room for proofs

@@ -10,6 +10,7 @@
 #include <thread>
 
 #include "bootstrap/host.h"
+#include "bootstrap/mount_budgets.h"
 
 namespace claudefs::libclaudefs {
 namespace {
@@ -114,6 +115,11 @@ Options default_options() {
   options.tree.umask = process_umask();
   options.threads = std::clamp(std::thread::hardware_concurrency() / 4, 2u, 8u);
   options.reactors = default_reactors();
+  // Many processes of a job may share the machine, so the reactors stand for this one's cores.
+  const bootstrap::MountBudget budget =
+      bootstrap::mount_budget({.memory = bootstrap::probe_hardware().memory, .cores = options.reactors});
+  options.connect.cache_bytes = budget.cache_bytes;
+  options.connect.map_bytes = budget.map_bytes;
   return options;
 }
 

@@ -13,6 +13,10 @@ namespace claudefs::meta {
 
 inline constexpr u64 kExtentMax = 16u << 20;  // bytes that one extent may cover
 
+// So that a GetExtentsReply fits into a frame.
+inline constexpr u32 kExtentsPerReply = 8192;
+inline constexpr std::size_t kExtentBytesPerReply = 4 << 20;  // of inline data and records
+
 // Visits the extents that end behind `from`, ascending, while `visit` returns true. None ends behind `size`.
 // `visit` also gets the bytes of the extent's row.
 void scan_extents(const ReadContext& context, const Inode& inode, u64 from, u64 size,

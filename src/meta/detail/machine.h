@@ -53,6 +53,9 @@ class Machine final : public ShardMachine {
   void set_outbox_listener(std::function<void(bool)> listener) override {
     outbox_listener_ = std::move(listener);
   }
+  void set_extent_listener(std::function<void(InodeId)> listener) override {
+    stored_.set_extent_listener(std::move(listener));
+  }
   const ReadContext& reader() const override { return stored_; }
   void note_durable(LogIndex index) override { durable_ = std::max(durable_, index); }
   bool cut_at(const CutOrder& order, Cut take) override;

@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
+#include "meta/detail/keys.h"
 
 namespace claudefs::meta {
 
@@ -49,7 +50,18 @@ void StoredState::scan(std::string_view prefix, std::string_view first,
   if (const Result<void> read = it->status(); !read) read_failed(shard_, read.error());
 }
 
+void StoredState::note_changed_extents(const store::KvBatch& batch) const {
+  InodeId last{};
+  for (const store::KvBatch::Op& op : batch.ops()) {
+    if (op.kind == store::KvBatch::Op::Kind::remove_range) return extent_listener_(InodeId{});
+    const std::string_view key = std::string_view(op.key).substr(prefix_.size());
+    if (key.size() <= sizeof(u64) || Table{static_cast<u8>(key.front())} != Table::extent) continue;
+    if (const InodeId file{number_in(key, 1)}; std::exchange(last, file) != file) extent_listener_(file);
+  }
+}
+
 Result<void> StoredState::write(const store::KvBatch& batch) {
+  if (extent_listener_) note_changed_extents(batch);
   for (const store::KvBatch::Op& op : batch.ops()) {
     if (op.kind == store::KvBatch::Op::Kind::remove_range)
       written_.forget();

@@ -35,13 +35,17 @@ class StoredState final : public ReadContext {
   // Every write of the shard's rows must go through here.
   Result<void> write(const store::KvBatch& batch);
   WrittenKeys& written() { return written_; }
+  void set_extent_listener(std::function<void(InodeId)> listener) { extent_listener_ = std::move(listener); }
 
  private:
+  void note_changed_extents(const store::KvBatch& batch) const;
+
   store::Kv& kv_;
   ShardId shard_;
   u16 shard_count_;
   std::string prefix_;
   WrittenKeys written_;
+  std::function<void(InodeId)> extent_listener_;
   ChangeLog change_log_{kv_, shard_};
 };
 

@@ -9,9 +9,7 @@
 namespace claudefs::meta {
 namespace {
 
-constexpr u32 kExtentsMax = 8192;           // so that an answer fits into a frame
-constexpr u32 kExtentsOfOne = 64;           // small file
-constexpr std::size_t kBytesMax = 4 << 20;  // of inline data and records
+constexpr u32 kExtentsOfOne = 64;  // small file
 
 }  // namespace
 
@@ -28,11 +26,11 @@ Result<GetExtentsReply> read_extents(const ReadContext& context, const GetExtent
     return original;
   }
   const u64 end = op.offset + std::min(op.length, kFileSizeMax - op.offset);
-  const u32 most = std::clamp<u32>(op.extents_max, 1, kExtentsMax);
+  const u32 most = std::clamp<u32>(op.extents_max, 1, kExtentsPerReply);
   std::size_t bytes = 0;
   scan_extents(context, reply.inode, op.offset, reply.inode.size, [&](Extent extent, std::size_t row_bytes) {
     if (extent.offset >= end) return false;
-    if (reply.extents.size() == most || bytes > kBytesMax) {
+    if (reply.extents.size() == most || bytes > kExtentBytesPerReply) {
       reply.truncated = true;
       return false;
     }

@@ -13,6 +13,7 @@
 #include "meta/detail/restoring.h"
 #include "meta/detail/unknown.h"
 #include "meta/detail/volumes.h"
+#include "meta/extent_places.h"
 #include "meta/feed.h"
 #include "meta/hlc.h"
 #include "meta/node_usage.h"
@@ -129,6 +130,7 @@ Result<void> Service::add_shard(ShardId shard, std::vector<NodeId> members) {
   owner_.check();
   TRY_ASSIGN(auto machine, ShardMachine::open(parts_.kv, parts_.table, shard, shard_count_));
   machine->use_workers(workers_);
+  machine->set_extent_listener([this](InodeId file) { extent_answers_.forget(file); });
   auto hosted = std::make_unique<HostedShard>(shard, std::move(machine), parts_.env.executor());
   HostedShard* at = hosted.get();
   at->machine->set_leadership_listener([this, at](bool leader, Term term) {
@@ -341,6 +343,8 @@ runtime::Task<Result<Buffer>> Service::attempt(cluster::ShardRequest request, De
     return fill_and_attempt(std::move(stubs), std::move(request), std::move(decoded), grants);
   if (is_for_leases) return leases_.serve(std::move(request), grants);
   if (request.kind == TestLock::kKind && is_query) return test_lock(std::move(request), std::move(decoded));
+  if (request.kind == GetExtents::kKind && is_query)
+    return get_extents(std::move(request), std::move(decoded), grants);
   if (is_query) return query(std::move(request), std::move(decoded), grants);
   if (!claims.covered) return run(request, decoded);  // about no inode, or only a later release knows it
   return run_under_leases(std::move(request), std::move(decoded), std::move(claims), grants);
@@ -370,9 +374,29 @@ runtime::Task<Result<Buffer>> Service::test_lock(cluster::ShardRequest request, 
   }
 }
 
+runtime::Task<Result<Buffer>> Service::get_extents(cluster::ShardRequest request, DecodedPtr decoded,
+                                                   cluster::LeaseGrants* grants) {
+  const with_places::GetExtents op = co_await wire::decode<with_places::GetExtents>(request.body);
+  const ShardId shard = request.shard;
+  LocateSegments named;
+  const auto read = [&](const ReadContext& state) -> DecodedRequest::Answer {
+    Result<ExtentAnswers::Answer> answer = extent_answers_.read(state, op);
+    if (!answer) return {fail(std::move(answer.error())), {}};
+    named.segments = std::move(answer->segments);
+    return {std::move(answer->reply), {op.inode}};
+  };
+  const Buffer reply = co_await query(std::move(request), std::move(decoded), grants, std::ref(read));
+  const auto locate = procedures_.find(LocateSegments::kKind);
+  if (!op.wants_places || named.segments.empty() || locate == procedures_.end()) co_return reply;
+  // A recall may overtake the grants meanwhile, as it may in the network.
+  const Result<Buffer> places = co_await locate->second(shard, {}, wire::encode(named)).result();
+  co_return places ? append_places(reply, *places) : reply;
+}
+
 // Waits until holders of write leases have flushed what the query shows, and grants leases with the answer.
 runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, DecodedPtr decoded,
-                                             cluster::LeaseGrants* grants) {
+                                             cluster::LeaseGrants* grants,
+                                             std::function<DecodedRequest::Answer(const ReadContext&)> read) {
   // After the barrier, all is applied that was acknowledged before the request came. So the answer is right
   // even if this node stops leading meanwhile.
   if (!CFS_MUTANT(meta_query_without_barrier)) co_await parts_.raft.read_barrier(request.shard);
@@ -415,6 +439,7 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
       // The inode may have been created during the wait.
       if (Result<void> allowed = check_volume(machine.reader(), session, claims.named); !allowed)
         return void(early = fail(std::move(allowed.error())));
+      if (read) return void(found = read(machine.reader()));
       found = decoded->read(machine.reader(), [&](InodeId inode) {
         const bool may_show = leases_.may_show(*guard.led(), session, inode);
         if (!may_show) hidden.push_back(inode);

@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "meta/service/cache_counters.h"
+#include "meta/service/extent_answers.h"
 #include "meta/service/lease_keeper.h"
 #include "meta/shard_service.h"
 #include "runtime/detached_offload.h"
@@ -87,8 +88,12 @@ class Service final : public ShardService, public CacheCounterTable {
   runtime::Task<Result<Buffer>> fill_and_attempt(std::vector<InodeId> stubs, cluster::ShardRequest request,
                                                  DecodedPtr decoded, cluster::LeaseGrants* grants);
   runtime::Task<Result<Buffer>> test_lock(cluster::ShardRequest request, DecodedPtr decoded);
+  runtime::Task<Result<Buffer>> get_extents(cluster::ShardRequest request, DecodedPtr decoded,
+                                            cluster::LeaseGrants* grants);
+  // `read` replaces that of `decoded` for a request that has a session.
   runtime::Task<Result<Buffer>> query(cluster::ShardRequest request, DecodedPtr decoded,
-                                      cluster::LeaseGrants* grants);
+                                      cluster::LeaseGrants* grants,
+                                      std::function<DecodedRequest::Answer(const ReadContext&)> read = {});
   runtime::Task<Result<Buffer>> run_under_leases(cluster::ShardRequest request, DecodedPtr decoded,
                                                  Claims claims, cluster::LeaseGrants* grants);
   runtime::Task<Result<Buffer>> run(const cluster::ShardRequest& request, const DecodedPtr& decoded);
@@ -109,6 +114,7 @@ class Service final : public ShardService, public CacheCounterTable {
   runtime::DetachedOffload workers_{parts_.env};
   u16 shard_count_;
   runtime::Owner owner_{parts_.env};
+  ExtentAnswers extent_answers_;
   std::map<ShardId, std::unique_ptr<HostedShard>> shards_;
   std::map<u16, Procedure> procedures_;
   std::shared_ptr<NamespaceService> namespace_;

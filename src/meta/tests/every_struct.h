@@ -22,6 +22,7 @@
 #include "meta/detail/suspension.h"
 #include "meta/detail/unknown.h"
 #include "meta/exports.h"
+#include "meta/extent_places.h"
 #include "meta/feed/log.h"
 #include "meta/file_changes.h"
 #include "meta/gateways.h"
@@ -126,5 +127,6 @@
   X(AuditInodes) X(AuditDentries) X(AuditExtents) X(AuditPending) X(RepairInode) X(RepairDentry) \
   X(ContentLookup) X(NodeUsage) \
   X(SetQueuedLock) X(LockTurn) X(KeepLockPlaces) X(FinishCloses) X(ListLocks) X(DescribeLocks) \
-  X(AcquireLockLease) X(RecallWithMode) X(with_changes::GetAttributes) X(GetOutboxStatus)
+  X(AcquireLockLease) X(RecallWithMode) X(with_changes::GetAttributes) X(GetOutboxStatus) \
+  X(with_places::GetExtents)
 // clang-format on

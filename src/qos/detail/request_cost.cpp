@@ -23,14 +23,20 @@ Message decode_or_empty(const Buffer& body) {
 }
 
 template <class Read>
-RequestCost read_cost(const Buffer& body) {
-  const auto read = decode_or_empty<Read>(body);
+RequestCost read_cost(const Read& read) {
   RequestCost cost{.read = std::min(read.length, kMaxReadCost)};
   if constexpr (std::same_as<Read, data::ShardRead>) {
     if (read.may_be_trimmed()) cost.read = std::min<u64>(cost.read, read.part_length);
     cost.read += std::min(read.second_length, kMaxReadCost);
   }
   if constexpr (requires { read.payer; }) cost.session = read.payer;
+  return cost;
+}
+
+RequestCost batch_cost(const data::ShardReadMany& batch) {
+  RequestCost cost{batch.payer};
+  for (const data::ShardReadMany::Read& read : batch.reads) cost.read += read_cost(read.alone()).read;
+  cost.read = std::min<u64>(cost.read, kMaxReadCost);
   return cost;
 }
 
@@ -85,11 +91,13 @@ RequestCost cost_of(const net::Request& request, const meta::ShardService& shard
       return {.session = decode_or_empty<data::ShardWrite>(body).writer,
               .strip_bytes = request.payload.size()};
     case data::JournalRead::kMethod:
-      return read_cost<data::JournalRead>(body);
+      return read_cost(decode_or_empty<data::JournalRead>(body));
     case data::ShardRead::kMethod:
-      return read_cost<data::ShardRead>(body);
+      return read_cost(decode_or_empty<data::ShardRead>(body));
+    case data::ShardReadMany::kMethod:
+      return batch_cost(decode_or_empty<data::ShardReadMany>(body));
     case data::StoredRead::kMethod:
-      return read_cost<data::StoredRead>(body);
+      return read_cost(decode_or_empty<data::StoredRead>(body));
     default:
       return metadata_cost(decode_or_empty<cluster::ShardRequest>(body), shards);
   }

@@ -9,7 +9,8 @@ namespace claudefs::qos {
 
 inline constexpr std::array kMeteredMethods = {data::JournalAppend::kMethod, data::ShardWrite::kMethod,
                                                data::JournalRead::kMethod,   data::ShardRead::kMethod,
-                                               data::StoredRead::kMethod,    cluster::ShardRequest::kMethod};
+                                               data::StoredRead::kMethod,    cluster::ShardRequest::kMethod,
+                                               data::ShardReadMany::kMethod};
 
 struct RequestCost {
   SessionId session{};  // that the request names; may be 0

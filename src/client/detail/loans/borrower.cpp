@@ -3,6 +3,7 @@
 #include "base/mutant.h"
 #include "client/detail/loans/loan_table.h"
 #include "client/detail/recovery/records.h"
+#include "meta/extent_places.h"
 #include "meta/nfs_locks.h"
 #include "meta/operations.h"
 #include "runtime/sync.h"
@@ -80,9 +81,10 @@ struct LentFetch {
     const LoanTerms& terms = *file->terms;
     const std::shared_ptr<cluster::Link> link = terms.links ? terms.links->here(env) : nullptr;
     if (link == nullptr) co_return fail(Errc::unavailable);
-    const meta::GetExtents get(file->id, asked.offset, asked.end - asked.offset);
+    const meta::with_places::GetExtents get{{file->id, asked.offset, asked.end - asked.offset}, !is_small()};
     const cluster::RequestId id{terms.session};
-    meta::GetExtentsReply reply = co_await link->router().call(file->id.shard(), get, id);
+    meta::PlacedExtentsReply reply = co_await link->router().call(file->id.shard(), get, id);
+    if (io != nullptr) io->take_hints(reply.places);
     if (reply.inode.data_version != file->attributes.data_version) co_return fail(Errc::stale);
     if (reply.truncated && !reply.extents.empty())
       asked.end = reply.extents.back().offset + reply.extents.back().length;

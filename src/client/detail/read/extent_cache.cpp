@@ -15,6 +15,7 @@ constexpr u64 kExtentMemory = 160;
 constexpr u64 kAskedLeast = 128_KiB, kAskedMost = 64_MiB, kAskedPart = 32;
 constexpr u64 kLearntPerAsked = 4;  // each question costs a read two more round trips
 constexpr u64 kUsualExtent = 128_KiB;
+constexpr u64 kMaxEvictedAtOnce = 1_MiB;
 
 static u64 memory_of(const meta::Extent& extent) {
   const auto* data = std::get_if<meta::InlineData>(&extent.content);
@@ -25,14 +26,26 @@ void ExtentCache::reset(u64 version) {
   version_ = version;
   extents_.clear();
   known_.clear();
-  memory_ = learnt_memory_ = learnt_length_ = 0;
+  memory_ = learnt_memory_ = learnt_length_ = evict_from_ = 0;
 }
 
 void ExtentCache::make_room(u64 limit) {
   limit_ = limit;
   if (memory_ <= limit && content_bytes() <= kMemoryMost) return;
   has_overflowed_ = true;
-  reset(version_);
+  const auto lowered = [](u64 bytes) { return bytes - std::min(bytes / 8, kMaxEvictedAtOnce); };
+  const auto is_full = [&] { return memory_ > lowered(limit) || content_bytes() > lowered(kMemoryMost); };
+  while (is_full()) {
+    auto at = extents_.lower_bound(evict_from_);
+    if (at == extents_.end()) at = extents_.begin();
+    const u64 begin = at->first;
+    for (; at != extents_.end() && is_full(); at = extents_.erase(at)) {
+      memory_ -= memory_of(at->second);
+      evict_from_ = at->first + at->second.length;
+    }
+    if (!CFS_MUTANT(client_evicted_extents_are_holes)) note_unknown(begin, evict_from_);
+  }
+  learnt_memory_ = std::min(learnt_memory_, memory_);
 }
 
 u64 ExtentCache::content_bytes() const { return memory_ - size() * kExtentMemory; }

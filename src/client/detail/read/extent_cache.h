@@ -17,7 +17,8 @@ class ExtentCache {
   u64 version() const { return version_; }
   // Forgets everything. What is learnt from now on belongs to `version`.
   void reset(u64 version);
-  // Forgets everything if the cache is above `limit`. learn() does not, because one read may need more.
+  // Forgets a range if the cache is above `limit`. learn() does not, because one read may need more. The
+  // ranges follow each other through the file, so a stream loses what it has passed.
   void make_room(u64 limit = kMemoryMost);
   // `extents` are all that touch [offset, end); they may reach beyond it.
   void learn(u64 offset, u64 end, std::vector<meta::Extent> extents);
@@ -56,6 +57,7 @@ class ExtentCache {
   u64 version_ = 0;
   u64 limit_ = kMemoryMost;  // of the last make_room()
   u64 memory_ = 0;
+  u64 evict_from_ = 0;
   u64 learnt_memory_ = 0;                // what answers have added to memory_
   u64 learnt_length_ = 0;                // of their ranges
   bool has_overflowed_ = false;          // at any version

@@ -2,6 +2,7 @@
 
 #include "base/probe.h"
 #include "client/detail/read/reader.h"
+#include "meta/extent_places.h"
 
 namespace claudefs::client {
 namespace {
@@ -14,9 +15,10 @@ constexpr u64 kCachePartAhead = 3;
 constexpr u64 kStepsAhead = 4;
 constexpr u64 kToldAhead = 64_MiB;  // for all streams together
 constexpr u64 kToldAtOnce = 16_MiB;
-// Whole chunks share requests, so up to this multiple of a record's bytes they cost less than its parts.
-constexpr u64 kChunkBytesPerRecordByte = 4;
-constexpr u64 kMinStrideRecord = 16_KiB;  // smaller ones seldom have such chunks
+// The caches also keep the records that were just read, and the chunks that cannot be read in parts.
+constexpr u64 kCachedPerRecordByte = 4;
+constexpr u64 kMinStrideRecord = 16_KiB;
+constexpr u64 kPartOverhead = 256;
 constexpr u64 kMaxDenseStride = 64;  // records; beyond it, the extents of the gaps cost more than a request
 }  // namespace
 
@@ -82,11 +84,13 @@ Task<Result<void>> Reader::load_extents(FilePtr file, u64 offset, u64 end, u64 a
     // Look back only once: the answer may be full before it comes to `unknown`.
     const ExtentCache::Range asked =
         file->extents.to_ask_for({*unknown, end}, ask_for, attempt == 0 ? kLookBack : 0);
-    meta::GetExtents get;
+    meta::with_places::GetExtents get;
     get.inode = file->id();
     get.offset = asked.offset;
     get.length = asked.end - asked.offset;
-    meta::GetExtentsReply reply = co_await session_.ask(file->id().shard(), std::move(get));
+    get.wants_places = file->attributes.size >= common_.options.flush_run_bytes / 2;
+    meta::PlacedExtentsReply reply = co_await session_.ask(file->id().shard(), std::move(get));
+    session_.chunk_io()->take_hints(reply.places);
     file->learn(reply.inode);
     // A commit by this client overtook the answer, which shows the old content. Ask again.
     if (reply.inode.data_version != file->extents.version()) {
@@ -102,7 +106,47 @@ Task<Result<void>> Reader::load_extents(FilePtr file, u64 offset, u64 end, u64 a
   co_return fail(Errc::busy, "the file changes faster than its extents can be read");
 }
 
+struct Reader::Part {
+  Part(runtime::Executor& executor, u32 from, u32 count) : offset(from), length(count), fetched(executor) {}
+  const u32 offset, length;
+  runtime::Event fetched;
+  Buffer bytes;  // empty after an error
+};
+
+Reader::PartPtr Reader::find_part(const codec::ChunkHash& hash, u32 offset, u32 length) const {
+  if (const std::vector<PartPtr>* parts = parts_.peek(hash))
+    for (const PartPtr& part : *parts)
+      if (part->offset <= offset && u64{offset} + length <= u64{part->offset} + part->length) return part;
+  return nullptr;
+}
+
+void Reader::fetch_part_ahead(const meta::Extent& extent) {
+  const auto* ref = std::get_if<meta::ChunkRef>(&extent.content);
+  const auto length = static_cast<u32>(extent.length);
+  if (ref == nullptr || !common_.scope.accepting() || find_part(ref->hash, ref->offset_in_chunk, length))
+    return;
+  const std::vector<PartPtr>* known = parts_.peek(ref->hash);
+  std::vector<PartPtr> parts = known != nullptr ? *known : std::vector<PartPtr>();
+  const auto part = std::make_shared<Part>(common_.env.executor(), ref->offset_in_chunk, length);
+  parts.push_back(part);
+  u64 memory = 0;
+  for (const PartPtr& each : parts) memory += kPartOverhead + each->length;
+  parts_.put(ref->hash, std::move(parts), memory);
+  common_.scope.spawn(fetch_part(*ref, part));
+}
+
+Task<void> Reader::fetch_part(meta::ChunkRef ref, PartPtr part) {
+  const std::shared_ptr<data::ChunkIo> io = session_.chunk_io();
+  const Result<Buffer> bytes = co_await io->read_only_part(ref, part->offset, part->length).result();
+  if (bytes) part->bytes = Buffer::copy_of(bytes->span());  // a slice would keep its whole chunk
+  part->fetched.set();
+}
+
 Task<Result<Buffer>> Reader::read_chunk(meta::ChunkRef ref, u32 offset, u32 length, bool in_order) {
+  if (const PartPtr part = find_part(ref.hash, offset, length)) {
+    co_await part->fetched.wait();
+    if (!part->bytes.empty()) co_return part->bytes.slice(offset - part->offset, length);
+  }
   const std::shared_ptr<data::ChunkIo> io = session_.chunk_io();  // a new session has another
   if (!in_order && !fetching_.contains(ref.hash))
     co_return co_await io->read_part(ref, offset, length).result();
@@ -126,19 +170,20 @@ Task<void> Reader::fetch_chunk(meta::ChunkRef ref) {
 }
 
 void Reader::follow_stride(const FilePtr& file, ReadStride& stride, u64 offset, u64 end) {
-  const u64 memory =
-      std::min(budget().memory, 2 * common_.options.read_ahead_bytes) / kChunkBytesPerRecordByte;
+  const u64 memory = std::min(budget().memory, 2 * common_.options.read_ahead_bytes) / kCachedPerRecordByte;
   std::vector<meta::ByteRange> records = stride.note(offset, end, file->attributes.size, {memory, all_read_});
   if (records.empty() || records.front().length < kMinStrideRecord) return;
   // Without a lease others are writing, and a request for extents would recall theirs.
   if (leases_.attributes(file->id()) == nullptr) return;
+  // Whole chunks share requests, and cost less than parts with short gaps.
+  const bool is_dense = 4 * records.front().length >= 3 * stride.stride();
   if (records.back().offset - records.front().offset <=
       kMaxDenseStride * records.front().length * records.size())
-    return common_.scope.spawn(fetch_records(file, std::move(records)));
-  for (const meta::ByteRange& record : records) common_.scope.spawn(fetch_records(file, {record}));
+    return common_.scope.spawn(fetch_records(file, std::move(records), is_dense));
+  for (const meta::ByteRange& record : records) common_.scope.spawn(fetch_records(file, {record}, is_dense));
 }
 
-Task<void> Reader::fetch_records(FilePtr file, std::vector<meta::ByteRange> records) {
+Task<void> Reader::fetch_records(FilePtr file, std::vector<meta::ByteRange> records, bool is_dense) {
   CFS_PROBE(client_stride_ahead, "a client fetches records ahead of strided reads");
   // The extents of the next batch come too.
   const u64 ask_for = std::min<u64>(4 * (records.back().offset - records.front().offset), 64_MiB);
@@ -147,12 +192,8 @@ Task<void> Reader::fetch_records(FilePtr file, std::vector<meta::ByteRange> reco
     if (!common_.scope.accepting() ||
         !co_await load_extents(file, record.offset, end, ask_for, true).result())
       co_return;
-    const std::vector<meta::Extent> extents = file->extents.in(record.offset, end);
-    u64 bytes = 0;
-    for (const meta::Extent& extent : extents)
-      if (const auto* ref = std::get_if<meta::ChunkRef>(&extent.content)) bytes += ref->chunk_length;
-    if (bytes > kChunkBytesPerRecordByte * record.length) continue;
-    for (const meta::Extent& extent : extents) fetch_ahead(extent);
+    for (const meta::Extent& extent : file->extents.in(record.offset, end))
+      is_dense ? fetch_ahead(extent) : fetch_part_ahead(meta::part_of(extent, record.offset, end));
   }
 }
 

@@ -3,6 +3,7 @@
 
 #include <set>
 
+#include "base/lru.h"
 #include "client/detail/leases/write_leases.h"
 #include "client/detail/prefetch/read_pace.h"
 #include "client/detail/session/stream_window.h"
@@ -42,7 +43,12 @@ class Reader {
   u64 known_ahead(const FilePtr& file, u64 offset, u64 end);
   void tell_what_follows(const FilePtr& file, ReadSequence& sequence);
   Task<void> load_ahead(FilePtr file, u64 offset);
-  Task<void> fetch_records(FilePtr file, std::vector<meta::ByteRange> records);
+  Task<void> fetch_records(FilePtr file, std::vector<meta::ByteRange> records, bool is_dense);
+  struct Part;  // of a chunk, fetched ahead for a record
+  using PartPtr = std::shared_ptr<Part>;
+  PartPtr find_part(const codec::ChunkHash& hash, u32 offset, u32 length) const;
+  void fetch_part_ahead(const meta::Extent& extent);
+  Task<void> fetch_part(meta::ChunkRef ref, PartPtr part);
   Task<void> fetch_chunk(meta::ChunkRef ref);
 
   Common common_;
@@ -52,7 +58,8 @@ class Reader {
   WriteLeases& write_leases_;
   StreamWindow window_{session_, std::chrono::milliseconds(20)};
   std::set<codec::ChunkHash> fetching_;  // ahead of reads
-  u64 all_read_ = 0;                     // bytes
+  Lru<codec::ChunkHash, std::vector<PartPtr>> parts_{common_.options.read_ahead_bytes};
+  u64 all_read_ = 0;  // bytes
 };
 
 }  // namespace claudefs::client

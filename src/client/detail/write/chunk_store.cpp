@@ -99,13 +99,21 @@ Task<bool> SpaceWait::next_attempt() {
   co_return !co_await common.stopping.wait_until(now + 1s);
 }
 
+u64 large_chunks_from(ClusterSession& session) {
+  const bool deduplicates = session.volume().policy.data.dedupe != meta::Dedupe::off;
+  return deduplicates ? kNoLargeChunks : session.common().options.large_chunks_from;
+}
+
 Task<FlushPlan> make_plan(ClusterSession* session, std::vector<FlushRun> runs) {
   u64 bytes = 0;
   for (const FlushRun& run : runs) bytes += run.bytes.size();
-  if (bytes < kOffloadAbove) co_return plan_flush(runs);
+  const u64 large_from = large_chunks_from(*session);
+  if (bytes < kOffloadAbove) co_return plan_flush(runs, large_from);
   const auto plan = std::make_shared<FlushPlan>();
   const std::shared_ptr<data::ChunkIo> io = session->chunk_io();
-  std::function<void()> cut = [plan, runs = std::move(runs)] { *plan = plan_flush(runs); };
+  std::function<void()> cut = [plan, large_from, runs = std::move(runs)] {
+    *plan = plan_flush(runs, large_from);
+  };
   co_await data::compute_for(*io, session->common().env, bytes, std::move(cut));
   co_return std::move(*plan);
 }

@@ -6,6 +6,8 @@
 
 namespace claudefs::client {
 
+// For plan_flush(). A file with large chunks would not deduplicate against the same bytes in small ones.
+u64 large_chunks_from(ClusterSession& session);
 // plan_flush(), on another thread if there is much to cut.
 Task<FlushPlan> make_plan(ClusterSession* session, std::vector<FlushRun> runs);
 // Errors: those of ChunkIo::store.

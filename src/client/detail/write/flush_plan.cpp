@@ -6,7 +6,7 @@
 namespace claudefs::client {
 namespace {
 
-void cut_stream(const FlushRun& run, FlushPlan& plan) {
+void cut_stream(const FlushRun& run, u64 large_from, FlushPlan& plan) {
   codec::Chunker chunker;
   BufferChain chunk;
   u64 begin = run.offset;
@@ -16,8 +16,13 @@ void cut_stream(const FlushRun& run, FlushPlan& plan) {
     begin += chunk.size();
     chunk = {};
   };
+  const auto next_cut = [&](ByteSpan next) -> std::optional<std::size_t> {
+    if (begin < large_from) return chunker.next_cut(next);
+    const std::size_t missing = kLargeChunk - chunk.size();
+    return missing <= next.size() ? std::optional(missing) : std::nullopt;
+  };
   for (Buffer rest : run.bytes.pieces()) {
-    while (const std::optional<std::size_t> cut = chunker.next_cut(rest)) {
+    while (const std::optional<std::size_t> cut = next_cut(rest)) {
       chunk.add(rest.slice(0, *cut));
       end_chunk(plan.extents);
       rest = rest.slice(*cut);
@@ -29,7 +34,7 @@ void cut_stream(const FlushRun& run, FlushPlan& plan) {
 
 }  // namespace
 
-FlushPlan plan_flush(const std::vector<FlushRun>& runs) {
+FlushPlan plan_flush(const std::vector<FlushRun>& runs, u64 large_from) {
   FlushPlan plan;
   u64 inline_left = kInlineTotalMax;
   for (const FlushRun& run : runs) {
@@ -37,7 +42,7 @@ FlushPlan plan_flush(const std::vector<FlushRun>& runs) {
     const u64 most = run.is_awaited ? kAwaitedInlineMax : meta::kInlineMax;
     const bool small = length < kChunkLeast || (length <= most && length <= inline_left);
     if (!small) {
-      cut_stream(run, plan);
+      cut_stream(run, large_from, plan);
       continue;
     }
     inline_left -= std::min(inline_left, length);

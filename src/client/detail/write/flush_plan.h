@@ -31,6 +31,11 @@ inline constexpr u64 kChunkLeast = 4 << 10;
 inline constexpr u64 kAwaitedInlineMax = 16 << 10;
 inline constexpr u64 kInlineTotalMax = 64 << 10;  // per flush, without runs that are too small for a chunk
 
-FlushPlan plan_flush(const std::vector<FlushRun>& runs);
+// Three fill a segment of 2 MiB, and twelve a part of a commit.
+inline constexpr u64 kLargeChunk = 640 << 10;
+inline constexpr u64 kNoLargeChunks = ~u64{0};
+
+// Chunks that begin at or behind the offset `large_from` have the length kLargeChunk, whatever their content.
+FlushPlan plan_flush(const std::vector<FlushRun>& runs, u64 large_from = kNoLargeChunks);
 
 }  // namespace claudefs::client

@@ -11,15 +11,16 @@ namespace claudefs::client {
 namespace {
 
 // Bytes written since the last write-back; more than the largest chunk.
-constexpr u64 kFastStream = 512 << 10;
+constexpr u64 kFastStream = 512 << 10, kFastLargeStream = 2 * kLargeChunk;
 constexpr std::size_t kRunsBehind = 31;  // they fit into one commit, also if appended bytes cut one in two
 constexpr runtime::Duration kWaitAfterFailure{10'000'000'000};
 
 // A fast stream keeps its tail, so that its chunks are cut by content and not by a timer. A tail alone is
 // written out: if it stayed for ever, writers would wait for room for ever.
-FlushMode mode_of(const OpenFile& file) {
+FlushMode mode_of(const OpenFile& file, ClusterSession& session) {
   if (!file.changes.empty()) return FlushMode::everything;
-  return file.dirty.bytes() >= kFastStream ? FlushMode::keep_stream : FlushMode::everything;
+  const u64 fast = file.dirty.end() > large_chunks_from(session) ? kFastLargeStream : kFastStream;
+  return file.dirty.bytes() >= fast ? FlushMode::keep_stream : FlushMode::everything;
 }
 
 }  // namespace
@@ -99,7 +100,7 @@ void WriteBack::flush_now(FilePtr file) {
 
 Task<void> WriteBack::run_now(FilePtr file) {
   const runtime::Span span("write back");
-  (void)co_await flush(file, mode_of(*file)).result();
+  (void)co_await flush(file, mode_of(*file, session_)).result();
   file->write_back.running = false;
   files_.room().notify_all();
   if (file->is_dirty()) flush_soon(file);
@@ -153,7 +154,7 @@ Task<void> WriteBack::run_later(FilePtr file) {
     co_await common_.env.executor().sleep(common_.options.retry_after);
   file->write_back.scheduled = false;
   // A write-back that is under way takes along what a stream adds, so do not begin another.
-  if (!file->write_back.running) (void)co_await flush(file, mode_of(*file)).result();
+  if (!file->write_back.running) (void)co_await flush(file, mode_of(*file, session_)).result();
   if (file->quota.may_be_there) co_await quota_.release(file);
   if (file->is_dirty()) flush_soon(file);
   files_.drop_if_idle(file);

@@ -17,6 +17,12 @@ void ChunkIoImpl::prefetch_places(std::vector<meta::ChunkRef> chunks) {
   for (auto& [reactor, own] : by_reader(chunks)) scope_.spawn(follow_moved_on(reactor, std::move(own)));
 }
 
+void ChunkIoImpl::take_hints(const Buffer& places) {
+  if (places.empty()) return;
+  if (Result<SegmentsReply> hints = wire::decode<SegmentsReply>(places))
+    shared_->hints.put(hints->take_records(), env_.now());
+}
+
 Task<void> ChunkIoImpl::follow_moved_on(unsigned reactor, std::vector<meta::ChunkRef> chunks) {
   auto follow = [chunks = std::move(chunks)](ChunkIoImpl& io) mutable {
     return io.follow_moved(std::move(chunks));

@@ -52,6 +52,7 @@ ChunkIoImpl::ChunkIoImpl(Parts parts, std::shared_ptr<ChunkShared> shared, unsig
       scope_(parts.env.executor()) {
   // Each put has its own segments, and the blocks of a prefix are read in the order of their puts.
   if (meta::is_cache_volume(meta::volume_of(parts.session))) directory_.enable_prefetch();
+  directory_.use_hints(shared_->hints);
   reader_.share_window(shared_->reads);
   direct_.share_window(shared_->writes);
   reader_.use_direct([this](SegmentId segment, SegmentRange range) {

@@ -43,9 +43,15 @@ class ChunkIoImpl final : public ChunkIo {
   }
   runtime::Task<Result<PinnedChunks>> pin(std::vector<codec::ChunkHash> hashes, bool briefly);
   runtime::Task<Result<Buffer>> read(meta::ChunkRef ref) override;
-  runtime::Task<Result<Buffer>> read_part(meta::ChunkRef ref, u32 offset, u32 length) override;
+  runtime::Task<Result<Buffer>> read_part(meta::ChunkRef ref, u32 offset, u32 length) override {
+    return read_part(ref, offset, length, Rest::may_follow);
+  }
+  runtime::Task<Result<Buffer>> read_only_part(meta::ChunkRef ref, u32 offset, u32 length) override {
+    return read_part(ref, offset, length, Rest::skipped);
+  }
   void expect(std::vector<meta::ChunkRef> chunks) override;
   void prefetch_places(std::vector<meta::ChunkRef> chunks) override;
+  void take_hints(const Buffer& places) override;
   bool reads_cold_data() const override;
   void keep(const codec::ChunkHash& hash, ByteSpan plain) override;
   SpaceReservation* reservation() override { return index_ == 0 ? &reservation_ : nullptr; }
@@ -142,7 +148,9 @@ class ChunkIoImpl final : public ChunkIo {
     u32 close_reads = 0;
   };
   using PiecesPtr = std::shared_ptr<Pieces>;
-  runtime::Task<Result<Buffer>> read_part_here(meta::ChunkRef ref, u32 offset, u32 length);
+  enum class Rest : u8 { may_follow, skipped };  // of the chunk
+  runtime::Task<Result<Buffer>> read_part(meta::ChunkRef ref, u32 offset, u32 length, Rest rest);
+  runtime::Task<Result<Buffer>> read_part_here(meta::ChunkRef ref, u32 offset, u32 length, Rest rest);
   bool worth_all(Pieces& pieces) const;
   void keep_pieces(codec::ChunkHash hash, codec::PieceTable table, codec::KeyEpoch epoch, Location at);
   runtime::Task<Result<Buffer>> read_pieces(PiecesPtr pieces, codec::ChunkHash hash,
@@ -153,6 +161,8 @@ class ChunkIoImpl final : public ChunkIo {
                                               codec::ChunkHeader header, codec::PieceTable::Range part);
   runtime::Task<Result<Buffer>> read_compressed_part(meta::ChunkRef ref, SegmentPtr record, Location at,
                                                      codec::PieceTable::Range part);
+  runtime::Task<Result<Buffer>> trim_here(SegmentPtr record, Location at, u32 room,
+                                          codec::PieceTable::Range part);
   void note_part_read(const SegmentRecord& record);
 
   void report(const ReportBadCopy& bad);

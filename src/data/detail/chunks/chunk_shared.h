@@ -5,6 +5,7 @@
 
 #include "data/detail/chunks/chunk_cache.h"
 #include "data/detail/chunks/chunk_finder.h"
+#include "data/detail/segments/segment_directory.h"
 #include "data/detail/segments/segment_pool.h"
 #include "data/detail/segments/transfer_window.h"
 
@@ -30,6 +31,7 @@ struct ChunkShared {
   const std::shared_ptr<TransferWindow::Line> writes = std::make_shared<TransferWindow::Line>(kWriteWindow);
   const std::shared_ptr<SegmentPool::Stock> segments = std::make_shared<SegmentPool::Stock>();
   ChunkFinder::Homes homes;
+  SegmentHints hints;
   std::vector<Counters> counters;  // by reactor
   std::atomic<unsigned> turn = 0;
   std::atomic<runtime::Instant> last_cold_read{runtime::Instant{INT64_MIN / 2}};

@@ -8,6 +8,7 @@ namespace claudefs::data {
 using runtime::Task;
 
 constexpr u32 kSmallPart = 2;      // a part is small up to one part in so many of the chunk
+constexpr u32 kWorthSkipping = 4;  // the same for a rest that nobody will read
 constexpr u32 kWorthAllReads = 4;  // whoever reads a chunk so often in close sequence wants the rest too
 
 static Result<Buffer> part_of(const Buffer& chunk, u32 offset, u32 length) {
@@ -23,28 +24,32 @@ static bool may_have_piece_proof(u32 plain_length, u32 stored_length) {
          codec::piece_proof_length(codec::ChunkEncoding::zstd, plain_length) <= stored_length / kProofShare;
 }
 
-Task<Result<Buffer>> ChunkIoImpl::read_part(meta::ChunkRef ref, u32 offset, u32 length) {
+Task<Result<Buffer>> ChunkIoImpl::read_part(meta::ChunkRef ref, u32 offset, u32 length, Rest rest) {
   if (length == 0) co_return Buffer();
   if (const std::optional<Buffer> cached = find_cached(ref.hash)) {
     ++parts_asked_;
     co_return part_of(*cached, offset, length);
   }
-  const auto read = [ref, offset, length](ChunkIoImpl& io) { return io.read_part_here(ref, offset, length); };
+  const auto read = [ref, offset, length, rest](ChunkIoImpl& io) {
+    return io.read_part_here(ref, offset, length, rest);
+  };
   co_return co_await on<Buffer>(reader_of(ref), read).result();
 }
 
-Task<Result<Buffer>> ChunkIoImpl::read_part_here(meta::ChunkRef ref, u32 offset, u32 length) {
+Task<Result<Buffer>> ChunkIoImpl::read_part_here(meta::ChunkRef ref, u32 offset, u32 length, Rest rest) {
   ++parts_asked_;
   if (const std::optional<Buffer> cached = peers_ ? find_cached(ref.hash) : std::nullopt)
     co_return part_of(*cached, offset, length);
   co_await begin_call();
-  const bool small = length <= ref.chunk_length / kSmallPart && offset <= ref.chunk_length - length;
+  const u32 max_length = rest == Rest::skipped ? ref.chunk_length - ref.chunk_length / kWorthSkipping
+                                               : ref.chunk_length / kSmallPart;
+  const bool small = length <= max_length && offset <= ref.chunk_length - length;
   const PiecesPtr* known = pieces_.find(ref.hash);
   // A disk cache takes only whole chunks, so with one the first read fills it.
   if (known == nullptr && small && disk_ == nullptr) {
     Result<Buffer> part = co_await read_with_proof(ref, {offset, length}).result();
     if (part) co_return part;
-  } else if (known != nullptr && small && !worth_all(**known)) {
+  } else if (known != nullptr && small && (rest == Rest::skipped || !worth_all(**known))) {
     Result<Buffer> part = co_await read_pieces(*known, ref.hash, {offset, length}).result();
     if (part) co_return part;
     // The chunk has moved, or a copy is bad. Reading it whole finds out.
@@ -59,7 +64,8 @@ Task<Result<Buffer>> ChunkIoImpl::read_part_here(meta::ChunkRef ref, u32 offset,
 // Reads are close if the cache would have kept the chunk from one to the next.
 bool ChunkIoImpl::worth_all(Pieces& pieces) const {
   const u64 between = (parts_asked_ - pieces.last_read) * shared_->data_reactors.size();
-  const bool close = between <= cache_bytes() / codec::ChunkLimits().target;
+  const bool close =
+      between <= cache_bytes() / std::max<u64>(codec::ChunkLimits().target, pieces.table.plain_length());
   pieces.close_reads = close ? pieces.close_reads + 1 : 0;
   pieces.last_read = parts_asked_;
   return pieces.close_reads >= kWorthAllReads;
@@ -132,6 +138,18 @@ Task<Result<Buffer>> ChunkIoImpl::read_with_proof(meta::ChunkRef ref, codec::Pie
   co_return co_await read_compressed_part(ref, record, at, part).result();
 }
 
+// Returns what SegmentReader::read_trimmed() would. Errors: not_found if the chunk has no piece proof.
+Task<Result<Buffer>> ChunkIoImpl::trim_here(SegmentPtr record, Location at, u32 room,
+                                            codec::PieceTable::Range part) {
+  const Buffer behind = co_await reader_.read(record, {at.offset + at.length, room}, 0, Verifier::caller);
+  const std::optional<codec::PieceLayout> layout = codec::find_piece_proof(at.length, behind);
+  const std::optional<codec::ByteRange> range = layout ? layout->stored_range(part) : std::nullopt;
+  if (!range) co_return fail(Errc::not_found);
+  const Buffer pieces =
+      co_await reader_.read(record, {at.offset + range->offset, range->length}, 0, Verifier::caller);
+  co_return Buffer::join(std::vector{pieces, behind});
+}
+
 // Only the proof says where the pieces lie, so the holder selects them. Without a proof it sends the chunk.
 Task<Result<Buffer>> ChunkIoImpl::read_compressed_part(meta::ChunkRef ref, SegmentPtr record, Location at,
                                                        codec::PieceTable::Range part) {
@@ -139,8 +157,13 @@ Task<Result<Buffer>> ChunkIoImpl::read_compressed_part(meta::ChunkRef ref, Segme
       static_cast<u32>(codec::piece_proof_length(codec::ChunkEncoding::lz4, ref.chunk_length));
   const u32 room = std::min(longest, record->length - at.offset - at.length);
   note_part_read(*record);
-  const Buffer reply =
-      co_await reader_.read_trimmed(record, {at.offset, at.length}, room, {part.offset, part.length});
+  Result<Buffer> trimmed =
+      co_await reader_.read_trimmed(record, {at.offset, at.length}, room, {part.offset, part.length})
+          .result();
+  // A large chunk often spans two strips. A second round trip then costs less than all of it.
+  if (!trimmed && ref.chunk_length > 2 * codec::ChunkLimits().most)
+    trimmed = co_await trim_here(record, at, room, part).result();
+  const Buffer reply = co_await std::move(trimmed);
   const Buffer stored = reply.slice(0, reply.size() - room), behind = reply.slice(stored.size());
   const std::optional<codec::PieceLayout> layout = codec::find_piece_proof(at.length, behind);
   if (!layout) {

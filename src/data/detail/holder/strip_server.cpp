@@ -77,6 +77,7 @@ StripServer::StripServer(Parts parts, SpaceLedger::SharedPtr space, std::shared_
                   : nullptr) {
   parts.methods.on<ShardWrite>(std::bind_front(&StripServer::write, this), net::Subject::Kind::client);
   parts.methods.on<ShardRead>(std::bind_front(&StripServer::read, this), net::Subject::Kind::client);
+  parts.methods.on<ShardReadMany>(std::bind_front(&StripServer::read_many, this), net::Subject::Kind::client);
 }
 
 StripServer::StripServer(const StripServer& main, runtime::Env& env, net::MethodTable& methods,
@@ -135,6 +136,25 @@ StripServer::Answer StripServer::read(ShardRead message, net::Request request) {
     CFS_PROBE(data_read_repeated_by_owner, "a strip read fails, and the reactor of its drive repeats it");
   }
   co_return net::TypedReply<net::Empty>{{}, co_await read_from_store(message)};
+}
+
+Task<Result<net::TypedReply<ShardReadMany::Reply>>> StripServer::read_many(ShardReadMany message,
+                                                                           net::Request request) {
+  u64 bytes = 0;
+  for (const ShardReadMany::Read& each : message.reads) bytes += each.alone().total_length();
+  if (message.reads.size() > ShardReadMany::kMaxReads || bytes > ShardReadMany::kMaxBytes)
+    co_return fail(Errc::too_big,
+                   fmt::format("{} reads of {} bytes in one call", message.reads.size(), bytes));
+  std::vector<Answer> reads;
+  for (const ShardReadMany::Read& each : message.reads) reads.push_back(read(each.alone(), request));
+  ShardReadMany::Reply reply;
+  std::vector<Buffer> pieces;
+  for (auto& got : co_await runtime::join_all(parts_.env.executor(), std::move(reads))) {
+    reply.outcomes.push_back(
+        {got ? Errc::ok : got.error().code, got ? static_cast<u32>(got->payload.size()) : 0});
+    if (got) pieces.push_back(std::move(got->payload));
+  }
+  co_return net::TypedReply<ShardReadMany::Reply>{std::move(reply), Buffer::join(pieces)};
 }
 
 Task<Result<Buffer>> StripServer::read_from_store(ShardRead message) {

@@ -63,6 +63,8 @@ class StripServer {
   using Answer = runtime::Task<Result<net::TypedReply<net::Empty>>>;
   Answer write(ShardWrite message, net::Request request);
   Answer read(ShardRead message, net::Request request);
+  runtime::Task<Result<net::TypedReply<ShardReadMany::Reply>>> read_many(ShardReadMany message,
+                                                                         net::Request request);
   runtime::Task<Result<Buffer>> read_from_store(ShardRead message);
 
   const Parts parts_;

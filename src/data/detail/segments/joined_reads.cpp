@@ -16,8 +16,7 @@ Task<Result<Buffer>> read_from_holder(Nodes* nodes, NodeId holder, ShardRead rea
   const net::Protection of_ciphertext = read.skip_checksums ? net::Protection::none : net::Protection::mac;
   auto reply =
       co_await nodes->call(holder, read, timeout, {}, encrypted ? of_ciphertext : net::Protection::tls);
-  const u64 least = read.may_be_trimmed() ? read.second_length : read.total_length();
-  if (reply.payload.size() < least || reply.payload.size() > read.total_length())
+  if (!read.may_return(reply.payload.size()))
     co_return fail(Errc::corrupt, fmt::format("node {} answered with another length", holder));
   co_return std::move(reply.payload);
 }
@@ -59,7 +58,7 @@ Task<Result<Buffer>> JoinedReads::read(NodeId holder, ShardRead read, bool encry
     in_reply = call->read.length;
   } else {
     unsent_[read.key] = call = std::make_shared<Call>(scope_.executor(), holder, read);
-    scope_.spawn(send(call, encrypted));
+    scope_.spawn(send(call, encrypted, patience->usual() / 2));
   }
   // A read of a burst waits behind the others. Their answers raise the limit meanwhile.
   const runtime::Instant began = scope_.executor().now();
@@ -72,11 +71,15 @@ Task<Result<Buffer>> JoinedReads::read(NodeId holder, ShardRead read, bool encry
   co_return call->bytes->slice(in_reply, read.length);
 }
 
-Task<void> JoinedReads::send(std::shared_ptr<Call> call, bool encrypted) {
+Task<void> JoinedReads::send(std::shared_ptr<Call> call, bool encrypted, runtime::Duration max_delay) {
   co_await scope_.executor().yield();
   unsent_.erase(call->read.key);
-  call->bytes =
-      co_await read_from_holder(&nodes_, call->holder, call->read, encrypted, kReadTimeout).result();
+  if (!batches_) batches_.emplace(nodes_, scope_.executor());
+  Task<Result<Buffer>> read =
+      batches_->accepts(call->holder, call->read)
+          ? batches_->read(call->holder, call->read, encrypted, max_delay)
+          : read_from_holder(&nodes_, call->holder, call->read, encrypted, kReadTimeout);
+  call->bytes = co_await std::move(read).result();
   call->answered.set();
 }
 

@@ -8,6 +8,7 @@
 
 #include "data/detail/segments/nodes.h"
 #include "data/detail/segments/patience.h"
+#include "data/detail/segments/read_batches.h"
 #include "data/messages.h"
 
 namespace claudefs::data {
@@ -19,16 +20,18 @@ runtime::Task<Result<Buffer>> read_from_holder(Nodes* nodes, NodeId holder, Shar
 class JoinedReads {
  public:
   JoinedReads(Nodes& nodes, runtime::Scope& scope) : nodes_(nodes), scope_(scope) {}
-  // Waits only for the tasks that are ready to run. All reads of a call share its error and its memory. So a
-  // damaged block also fails its neighbours. When `patience` ends, the read fails and the holder is avoided.
+  // Small calls then share requests: see ReadBatches. All reads of a call share its error and its memory. So
+  // a damaged block also fails its neighbours. When `patience` ends, the read fails and the holder is
+  // avoided.
   runtime::Task<Result<Buffer>> read(NodeId holder, ShardRead read, bool encrypted, const Patience* patience);
 
  private:
   struct Call;
-  runtime::Task<void> send(std::shared_ptr<Call> call, bool encrypted);
+  runtime::Task<void> send(std::shared_ptr<Call> call, bool encrypted, runtime::Duration max_delay);
 
   Nodes& nodes_;
   runtime::Scope& scope_;
+  std::optional<ReadBatches> batches_;  // made at first use, because `scope_` may be constructed later
   std::map<store::ShardKey, std::shared_ptr<Call>> unsent_;  // the latest of each shard
 };
 

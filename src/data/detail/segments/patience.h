@@ -18,6 +18,7 @@ class Patience {
     usual_ += (took - usual_) / 8;
     latest_ = took;
   }
+  runtime::Duration usual() const { return usual_; }
   runtime::Duration limit() const {
     return std::clamp<runtime::Duration>(std::max(8 * usual_, 3 * latest_), kLeast, kMost);
   }

@@ -10,6 +10,34 @@ using namespace std::chrono_literals;
 constexpr runtime::Duration kAskAgain = 30s;
 constexpr u64 kPrefetchedRecords = 16;  // a power of two, so that an aligned run is in one shard
 
+void SegmentHints::put(std::vector<SegmentRecord> records, runtime::Instant now) {
+  const std::lock_guard lock(lock_);
+  for (SegmentRecord& record : records) {
+    const SegmentId id = record.id;
+    hints_.put(id, {std::make_shared<const SegmentRecord>(std::move(record)), now}, 1);
+  }
+}
+
+std::optional<SegmentHints::Hint> SegmentHints::take(SegmentId segment) {
+  const std::lock_guard lock(lock_);
+  const Hint* found = hints_.peek(segment);
+  if (found == nullptr) return std::nullopt;
+  const Hint hint = *found;
+  hints_.erase(segment);
+  return hint;
+}
+
+const SegmentDirectory::Known* SegmentDirectory::find_known(SegmentId segment) {
+  if (const Known* known = known_.find(segment); known != nullptr || hints_ == nullptr) return known;
+  if (std::optional<Known> hint = hints_->take(segment)) known_.put(segment, std::move(*hint), 1);
+  return known_.find(segment);
+}
+
+void SegmentDirectory::forget(SegmentId segment) {
+  known_.erase(segment);
+  if (hints_ != nullptr) (void)hints_->take(segment);
+}
+
 // If a holder is away, its shards are made anew elsewhere before long. The old record still gives the bytes,
 // but only by a rebuild from other shards, which costs more.
 bool SegmentDirectory::is_outdated(const Known& known) const {
@@ -20,7 +48,7 @@ bool SegmentDirectory::is_outdated(const Known& known) const {
 }
 
 runtime::Task<Result<SegmentPtr>> SegmentDirectory::find(SegmentId segment) {
-  const Known* known = known_.find(segment);
+  const Known* known = find_known(segment);
   if (known == nullptr && prefetch_enabled_) {
     const SegmentId first{segment.value / kPrefetchedRecords * kPrefetchedRecords};
     co_await prefetches_.get(first, [this, first] { return prefetch(this, first); });
@@ -59,7 +87,7 @@ runtime::Task<Result<meta::Nothing>> SegmentDirectory::prefetch(SegmentDirectory
 runtime::Task<void> SegmentDirectory::fetch_missing(std::set<SegmentId> segments) {
   std::map<ShardId, FindSegments> asks;
   for (const SegmentId segment : segments)
-    if (known_.find(segment) == nullptr) asks[shard_of(segment)].segments.push_back(segment);
+    if (find_known(segment) == nullptr) asks[shard_of(segment)].segments.push_back(segment);
   if (asks.empty()) co_return;
   auto replies = co_await cluster::ask_shards(env_, router_, std::move(asks)).result();
   if (!replies) co_return;

@@ -3,9 +3,9 @@
 
 #include <algorithm>
 
-#include "manage/local/hardware.h"
+#include "bootstrap/hardware.h"
 
-namespace claudefs::app {
+namespace claudefs::bootstrap {
 
 struct MountBudget {
   u64 cache_bytes, dirty_bytes;
@@ -15,7 +15,7 @@ struct MountBudget {
 
 // The kernel caches content. The cache and the buffer mainly hold the windows of streams, whose rate follows
 // the cores.
-inline MountBudget mount_budget(const manage::Hardware& hardware) {
+inline MountBudget mount_budget(const Hardware& hardware) {
   const u64 least = std::clamp<u64>(hardware.memory / 16, 8_MiB, 64_MiB);
   const u64 useful = std::min<u64>(hardware.memory / 32, hardware.cores * 32_MiB);
   const u64 least_map = std::clamp<u64>(hardware.memory / 32, 4_MiB, 32_MiB);
@@ -24,4 +24,4 @@ inline MountBudget mount_budget(const manage::Hardware& hardware) {
           std::clamp<u64>(hardware.memory / 16, 8_MiB, 96_MiB)};
 }
 
-}  // namespace claudefs::app
+}  // namespace claudefs::bootstrap

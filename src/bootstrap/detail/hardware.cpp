@@ -1,4 +1,4 @@
-#include "manage/local/hardware.h"
+#include "bootstrap/hardware.h"
 
 #include <sys/resource.h>
 #include <unistd.h>
@@ -8,10 +8,10 @@
 #include <filesystem>
 #include <sstream>
 
-#include "manage/local/process.h"
+#include "bootstrap/host.h"
 #include "runtime/cpus.h"
 
-namespace claudefs::manage {
+namespace claudefs::bootstrap {
 namespace {
 
 // The content of `file` in this process's cgroup (version 2) and in each of its ancestors.
@@ -80,4 +80,4 @@ Hardware probe_hardware() {
   return hardware;
 }
 
-}  // namespace claudefs::manage
+}  // namespace claudefs::bootstrap
