@@ -4,10 +4,9 @@
 
 #include "data/chunk_io.h"
 #include "data/operations.h"
+#include "meta/levels.h"
 
 namespace claudefs::data {
-
-inline constexpr u32 kBriefPinLevel = 5;
 
 struct PinChunksBriefly {  // command: as PinChunks, for less than a minute
   static constexpr u16 kKind = 0x0440;
@@ -16,7 +15,7 @@ struct PinChunksBriefly {  // command: as PinChunks, for less than a minute
   static auto fields(auto& self) { return field_list(self.hashes); }
 };
 
-// As ChunkIo::pin(). The cluster must have kBriefPinLevel.
+// As ChunkIo::pin(). The cluster must have meta::kBriefPinLevel.
 runtime::Task<Result<PinnedChunks>> pin_briefly(ChunkIo& io, std::vector<codec::ChunkHash> hashes);
 
 }  // namespace claudefs::data

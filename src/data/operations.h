@@ -6,6 +6,7 @@
 #include <optional>
 #include <vector>
 
+#include "meta/levels.h"
 #include "meta/operations.h"
 #include "store/shard_store.h"
 
@@ -150,8 +151,6 @@ struct ReplaceShards {
     return field_list(self.segment, self.before, self.generation, self.nodes);
   }
 };
-// Strip sums, BatchReplaceShards and IndexShards.
-inline constexpr u32 kNodeScaleLevel = 5;
 struct BatchReplaceShards {  // command
   static constexpr u16 kKind = 0x04e0;
   struct Reply {
@@ -211,6 +210,7 @@ struct StorageSummaryReply {
   std::optional<i64> failures_survived;
   u64 restripe_bytes = 0;  // of segments that wait for a wider stripe
   i64 restripe_frees = 0;  // raw bytes; negative if the stripes gain parity
+  u64 restripe_rate = 0;   // bytes a second
   static auto fields(auto& self) {
     return field_list(self.live_bytes, self.segment_bytes, self.raw_bytes, self.full, self.degraded,
                       self.at_risk, self.segments, self.chunks, self.missing_shards, self.missing_bytes,
@@ -220,7 +220,7 @@ struct StorageSummaryReply {
                       self.balance_bytes, self.balanced_bytes, self.balance_rate, self.lost_with_racks,
                       self.held_bytes, self.stored_bytes, self.away_bytes, self.unstored_bytes, self.blobs,
                       self.store_looked, self.oldest_unstored, self.behind, self.failures_survived,
-                      self.restripe_bytes, self.restripe_frees);
+                      self.restripe_bytes, self.restripe_frees, self.restripe_rate);
   }
 };
 struct StorageSummary {  // answered from the leader's memory, without a scan

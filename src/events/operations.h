@@ -1,11 +1,12 @@
-// The operations of shard 0 on events, silences and samples: docs/formats/events.md. Below kEventsLevel they
-// fail with `unsupported`. Each may be repeated. Kinds are on the wire: never renumber.
+// The operations of shard 0 on events, silences and samples: docs/formats/events.md. Below meta::kEventsLevel
+// they fail with `unsupported`. Each may be repeated. Kinds are on the wire: never renumber.
 #pragma once
 
 #include <map>
 
 #include "events/event.h"
 #include "events/samples.h"
+#include "meta/levels.h"
 
 namespace claudefs::meta {
 class OperationTable;
@@ -13,7 +14,6 @@ class OperationTable;
 
 namespace claudefs::events {
 
-inline constexpr u32 kEventsLevel = 4;
 inline constexpr ShardId kEventsShard{0};
 inline constexpr u64 kKeptEvents = 10'000;
 inline constexpr std::size_t kMaxTextBytes = 2048;

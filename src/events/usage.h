@@ -1,8 +1,9 @@
 // The space that volumes, groups and project directories have used in each month, in shard 0:
-// docs/formats/events.md. Below kUsageLevel these fail with `unsupported`. Kinds are on the wire: never
+// docs/formats/events.md. Below meta::kUsageLevel these fail with `unsupported`. Kinds are on the wire: never
 // renumber.
 #pragma once
 
+#include "meta/levels.h"
 #include "meta/quota.h"
 
 namespace claudefs::meta {
@@ -11,7 +12,6 @@ class OperationTable;
 
 namespace claudefs::events {
 
-inline constexpr u32 kUsageLevel = 5;
 inline constexpr std::size_t kMaxUsageRows = 1024;  // in one message
 
 void register_usage_history(meta::OperationTable& table);

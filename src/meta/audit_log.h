@@ -3,10 +3,10 @@
 #pragma once
 
 #include "meta/feed.h"
+#include "meta/levels.h"
 
 namespace claudefs::meta {
 
-inline constexpr u32 kAuditLevel = 3;
 inline constexpr const char* kAdminLog = "";
 // A volume has the policy audit=on if its feed has this consumer.
 inline constexpr const char* kAuditConsumer = "claudefs.audit";

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "meta/detail/parts.h"
+#include "meta/levels.h"
 #include "meta/operations.h"
 #include "meta/quota.h"
 #include "meta/shard_machine.h"
@@ -263,7 +264,6 @@ struct PurgeInodes {  // removes inodes that have no name any more, and puts the
   std::optional<Hlc> last_suspension{};
   static auto fields(auto& self) { return field_list(self.inodes, self.last_suspension); }
 };
-inline constexpr u32 kGuardedPurgeLevel = 4;
 struct PurgeReply {
   bool more = false;
   static auto fields(auto& self) { return field_list(self.more); }

@@ -5,14 +5,10 @@
 #include <chrono>
 #include <optional>
 
+#include "meta/levels.h"
 #include "meta/operations.h"
 
 namespace claudefs::meta {
-
-// From this level on, clients understand homed chunk names.
-inline constexpr u32 kDataPathLevel = 4;
-// As a min_client_level: segments may be larger than 2 MiB, and `auto` chooses wide stripes.
-inline constexpr u32 kLargeDataLevel = 5;
 
 // As a min_client_level: older clients are still refused, but nobody writes homed names. It is the only way
 // to a lower level: the leader then goes on to 1 if the cluster is empty, and else back to the former level.

@@ -5,11 +5,11 @@
 #include <string>
 #include <vector>
 
+#include "meta/levels.h"
 #include "meta/operations.h"
 
 namespace claudefs::meta {
 
-inline constexpr u32 kExpiryLevel = 5;
 inline constexpr u64 kExpiryReportSeconds = 3600;  // a holder repeats its report so often
 inline constexpr std::size_t kMaxExpiriesInReport = 64;
 

@@ -2,11 +2,11 @@
 #pragma once
 
 #include "meta/feed_event.h"
+#include "meta/levels.h"
 #include "meta/operations.h"
 
 namespace claudefs::meta {
 
-inline constexpr u32 kFeedLevel = 3;
 inline constexpr u64 kDefaultFeedSeconds = 86'400;
 inline constexpr u64 kMaxFeedSeconds = 366 * kDefaultFeedSeconds;
 inline constexpr std::size_t kMaxConsumers = 64;  // of a volume

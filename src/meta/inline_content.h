@@ -2,11 +2,11 @@
 // for repacking: docs/architecture/background.md#consolidate. Kinds are on the wire: never renumber.
 #pragma once
 
+#include "meta/levels.h"
 #include "meta/partial_chunks.h"
 
 namespace claudefs::meta {
 
-inline constexpr u32 kInlineRegionLevel = 5;
 // A region with this much inline data is consolidated even while it is being written.
 inline constexpr u64 kBusyRegionInlineBytes = 128_KiB;
 

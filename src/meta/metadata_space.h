@@ -4,10 +4,10 @@
 
 #include "base/fields.h"
 #include "base/ids.h"
+#include "meta/levels.h"
 
 namespace claudefs::meta {
 
-inline constexpr u32 kMetadataSpaceLevel = 5;
 inline constexpr u64 kAnyGrowthRate = ~u64{0};
 
 // Sent every second. The leader keeps it in memory for a few seconds; it is not replicated.

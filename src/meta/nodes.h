@@ -3,14 +3,14 @@
 #pragma once
 
 #include "cluster/node_map.h"
+#include "meta/levels.h"
 #include "meta/operations.h"
 
 namespace claudefs::meta {
 
 // As NodeMap::metadata_replicas: as many as survive the failures that the default layout survives. Clusters
-// that are created at this level or later begin with it.
+// that are created at kReplicasByLayoutLevel or later begin with it.
 inline constexpr u8 kReplicasByLayout = 0;
-inline constexpr u32 kReplicasByLayoutLevel = 4;
 
 struct AddNodeReply {
   NodeId id{};

@@ -2,11 +2,10 @@
 // the kind of Create: docs/architecture/held-directories.md#shared-directories.
 #pragma once
 
+#include "meta/levels.h"
 #include "meta/operations.h"
 
 namespace claudefs::meta {
-
-inline constexpr u32 kOrderedCreateLevel = 3;  // older servers would ignore `after`
 
 // Traces show the name of the type, which must remain "Create".
 namespace ordered {

@@ -4,11 +4,10 @@
 
 #include <map>
 
+#include "meta/levels.h"
 #include "meta/operations.h"
 
 namespace claudefs::meta {
-
-inline constexpr u32 kPageCacheLevel = 5;
 
 enum class PageCachePolicy : u8 { readers, mappings, all };  // Stored: never renumber.
 

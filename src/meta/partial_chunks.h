@@ -6,12 +6,12 @@
 #include <vector>
 
 #include "meta/context.h"
+#include "meta/levels.h"
 #include "meta/operations.h"
 #include "meta/snapshots.h"
 
 namespace claudefs::meta {
 
-inline constexpr u32 kRepackLevel = 4;
 // The extents that share a chunk lie within so many bytes of their file, unless they are copies.
 inline constexpr u64 kChunkSpan = 1_MiB;
 

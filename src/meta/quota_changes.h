@@ -4,11 +4,11 @@
 
 #include <optional>
 
+#include "meta/levels.h"
 #include "meta/quota.h"
 
 namespace claudefs::meta {
 
-inline constexpr u32 kQuotaChangesLevel = 5;
 inline constexpr std::size_t kMaxQuotaChanges = 100'000;  // they are one log entry
 // The id of the subject that stands for the default of a volume's users, or of its groups.
 inline constexpr u64 kEveryOwner = u64{1} << 32;

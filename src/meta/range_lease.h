@@ -3,13 +3,13 @@
 
 #include <map>
 
+#include "meta/levels.h"
 #include "meta/operations.h"
 
 namespace claudefs::meta {
 
 using ByteRange = CommitWrite::Range;
 
-inline constexpr u32 kRangeLeaseLevel = 3;
 inline constexpr std::size_t kMaxRangesPerRequest = 256;
 inline constexpr std::size_t kMaxRangesPerLease = 4096;  // a lease with more is recalled, and starts anew
 

@@ -4,13 +4,13 @@
 #pragma once
 
 #include "meta/image_ids.h"
+#include "meta/levels.h"
 #include "meta/replica.h"
 #include "meta/snapshots.h"
 #include "meta/steps.h"
 
 namespace claudefs::meta {
 
-inline constexpr u32 kRecoveryPointLevel = 4;
 // Of the temporary snapshots from which other sites make their points. They last while the volume is paired.
 inline constexpr std::string_view kPointSourcePrefix = "site-point-";
 

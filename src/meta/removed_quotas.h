@@ -2,11 +2,10 @@
 // Kinds are on the wire: never renumber.
 #pragma once
 
+#include "meta/levels.h"
 #include "meta/quota.h"
 
 namespace claudefs::meta {
-
-inline constexpr u32 kRemovedQuotaLevel = 5;
 
 // To the subject's home: ends the limits of a directory that is gone, and keeps them for a restore.
 struct RetireQuota {

@@ -2,11 +2,10 @@
 // because that also follows its entries. A directory has no extents, so Inode::extent_generation holds this.
 #pragma once
 
+#include "meta/levels.h"
 #include "meta/types.h"
 
 namespace claudefs::meta {
-
-inline constexpr u32 kRenamedAtLevel = 5;
 
 // Seconds since 1970. 0: never, or only before kRenamedAtLevel.
 inline i64 renamed_at(const Inode& directory) { return static_cast<i64>(directory.extent_generation); }

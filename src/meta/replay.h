@@ -6,11 +6,10 @@
 #include <string>
 #include <vector>
 
+#include "meta/levels.h"
 #include "meta/operations.h"
 
 namespace claudefs::meta {
-
-inline constexpr u32 kReplayLevel = 3;
 
 // Proposed by a leader for an unresponsive session. Like FenceSession, but its locks stay until another
 // client asks for them, and its unlinked open files are not purged. FenceSession ends the suspension.

@@ -6,13 +6,10 @@
 
 #include "meta/context.h"
 #include "meta/feed_event.h"
+#include "meta/levels.h"
 #include "meta/operations.h"
 
 namespace claudefs::meta {
-
-inline constexpr u32 kSitesLevel = 3;
-// FindUnfinishedFiles, records in parts or with a delta, and a rename in the command that made a directory.
-inline constexpr u32 kSiteGuardsLevel = 4;
 
 // Directories reuse inode ids, so the birth time is part of it.
 struct LocalId {

@@ -5,12 +5,11 @@
 #include <string>
 #include <vector>
 
+#include "meta/levels.h"
 #include "meta/shard_service.h"
 #include "meta/tier_policy.h"
 
 namespace claudefs::meta {
-
-inline constexpr u32 kRequiredContentLevel = 5;
 
 // To the chunks' shards; registered by data/. From now on they must be in the store, wherever they move.
 struct RequireChunks {

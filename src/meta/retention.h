@@ -2,11 +2,10 @@
 // docs/retention.md. All of it needs level 3. Kinds are on the wire: never renumber.
 #pragma once
 
+#include "meta/levels.h"
 #include "meta/snapshots.h"
 
 namespace claudefs::meta {
-
-inline constexpr u32 kRetentionLevel = 3;
 
 // Inode flags. Checks read only these and never a clock, so shards and clients always agree. Stored: never
 // renumber.

@@ -2,10 +2,9 @@
 #pragma once
 
 #include "meta/lease_operations.h"
+#include "meta/levels.h"
 
 namespace claudefs::meta {
-
-inline constexpr u32 kSessionRoutesLevel = 3;
 
 // An older client reads it as a KeepAliveReply. The added fields cover quiescent shards too.
 struct RoutedKeepAliveReply : KeepAliveReply {

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "meta/levels.h"
 #include "meta/restore.h"
 #include "raft/state_machine.h"
 
@@ -31,7 +32,6 @@ struct LogChanges {
   Hlc at{};      // from level 5: every replica cuts then, so that any leader can continue the backup
   static auto fields(auto& self) { return field_list(self.backup, self.base, self.at); }
 };
-inline constexpr u32 kResumedBackupLevel = 5;
 // The newest LogChanges that has a moment, unless it was abandoned. Leaders keep the content that it names.
 std::optional<LogChanges> awaited_backup(const ReadContext& state);
 struct AbandonBackup {  // command of level 5

@@ -5,10 +5,9 @@
 #include "meta/bulk_recall.h"
 #include "meta/get_files.h"
 #include "meta/lease_operations.h"
+#include "meta/levels.h"
 
 namespace claudefs::meta {
-
-inline constexpr u32 kSharedDirectoryLevel = 4;
 
 // Asks for a shared lease. With a name it is also a Lookup, and asks for that name.
 struct ShareDirectory {

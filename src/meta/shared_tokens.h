@@ -3,12 +3,12 @@
 #pragma once
 
 #include "meta/clients.h"
+#include "meta/levels.h"
 
 namespace claudefs::meta {
 
 class ReadContext;
 
-inline constexpr u32 kSharedTokenLevel = 5;
 inline constexpr u32 kMaxTokenMachines = 65'536;
 inline constexpr std::size_t kMaxTokenNetworks = 64;
 // A token that lasts no longer is for one occasion, so its expiry is expected.

@@ -4,11 +4,10 @@
 
 #include <map>
 
+#include "meta/levels.h"
 #include "meta/operations.h"
 
 namespace claudefs::meta {
-
-inline constexpr u32 kSnapshotLimitLevel = 4;
 
 struct TenantSnapshotSpace {  // cannot grow, because it stands inside others
   u64 bytes = 0;              // file content that only snapshots have, as last measured

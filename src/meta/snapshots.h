@@ -2,6 +2,7 @@
 // All of it needs level 3. Kinds are on the wire: never renumber.
 #pragma once
 
+#include "meta/levels.h"
 #include "meta/volumes.h"
 #include "runtime/executor.h"
 
@@ -10,7 +11,6 @@ namespace claudefs::meta {
 // Counts up within a volume. 0: none.
 using SnapshotId = Strong<struct SnapshotIdTag, u64>;
 
-inline constexpr u32 kSnapshotLevel = 3;
 inline constexpr u64 kMaxSnapshots = 100'000;  // of one volume
 inline constexpr std::size_t kMaxSnapshotBatch = 1024;
 inline constexpr const char* kSnapshotsDirectory = ".snapshots";

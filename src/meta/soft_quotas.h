@@ -2,11 +2,10 @@
 // renumber.
 #pragma once
 
+#include "meta/levels.h"
 #include "meta/quota.h"
 
 namespace claudefs::meta {
-
-inline constexpr u32 kSoftQuotaAlertLevel = 5;
 
 struct SoftQuotaAlert {
   Hlc since{};          // the excess that it was raised for; 0: no alert is raised

@@ -2,11 +2,11 @@
 #pragma once
 
 #include "meta/feed_event.h"
+#include "meta/levels.h"
 #include "meta/operations.h"
 
 namespace claudefs::meta {
 
-inline constexpr u32 kPurgeLevel = 5;
 inline constexpr std::size_t kMaxPurgeFiles = 256;  // in one request
 inline constexpr u64 kMaxUnusedSeconds = u64{36'500} * 86'400;
 // Only root can set it. It exempts a file, or all that is below a directory.

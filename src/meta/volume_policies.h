@@ -2,14 +2,13 @@
 // wire: never renumber.
 #pragma once
 
+#include "meta/levels.h"
 #include "meta/page_cache_policy.h"
 #include "meta/redundancy.h"
 #include "meta/retention.h"
 #include "meta/tier_policy.h"
 
 namespace claudefs::meta {
-
-inline constexpr u32 kPolicySetLevel = 4;
 
 enum class AuditPolicy : u8 { off, changes, opens };  // `opens` includes changes. Stored: never renumber.
 

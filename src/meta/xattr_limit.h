@@ -1,11 +1,11 @@
 // The limit on an inode's extended attributes, which no quota counts: docs/decisions/0135-xattr-limit.md.
 #pragma once
 
+#include "meta/levels.h"
 #include "meta/operations.h"
 
 namespace claudefs::meta {
 
-inline constexpr u32 kXattrLimitLevel = 5;
 // Of names and values. It applies once to `user.*`, and once to the classes that only root may set. Access
 // control lists do not count.
 inline constexpr std::size_t kXattrBytesMax = 256 << 10;

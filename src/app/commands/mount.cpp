@@ -198,7 +198,7 @@ Result<MountDaemonOptions> daemon_options(MountFlags options) {
     if (!path->empty()) *path = absolute_path(*path);
   out.seeds = with_addresses_of(out.spec, {source.address});
   out.volume = source.volume;
-  const bootstrap::MountBudget budget = bootstrap::mount_budget(probe_hardware());
+  const bootstrap::MountBudget budget = bootstrap::mount_budget(bootstrap::probe_hardware());
   const auto memory = [](std::string_view option, const std::string& text, u64 otherwise) -> Result<u64> {
     return text.empty() ? otherwise : parse_memory(option, text, kMemoryLeast);
   };

@@ -11,7 +11,7 @@
 #include "access/fuse/recovery.h"
 #include "app/process/signals.h"
 #include "base/log.h"
-#include "manage/local/hardware.h"
+#include "bootstrap/hardware.h"
 
 namespace claudefs::app {
 namespace {
@@ -211,7 +211,7 @@ void MountRecovery::poll(const access::fuse::SessionStats& session, bool has_fai
 }
 
 bool MountRecovery::can_oom_kill_supervisor() const {
-  if (!supervisor_ || life().ends_with_server || !manage::is_in_oom_group()) return false;
+  if (!supervisor_ || life().ends_with_server || !bootstrap::is_in_oom_group()) return false;
   int adjustment = 0;
   std::ifstream(fmt::format("/proc/{}/oom_score_adj", supervisor_->pid())) >> adjustment;
   return adjustment != -1000;

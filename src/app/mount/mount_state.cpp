@@ -54,7 +54,7 @@ client::ClusterMount::Settings settings_of(const Mount& mount) {
   out.connect_within = options.connect_within;
   out.patience = kForever;
   out.chunks.cache_bytes = options.cache_bytes;
-  const bootstrap::MountBudget budget = bootstrap::mount_budget(probe_hardware());
+  const bootstrap::MountBudget budget = bootstrap::mount_budget(bootstrap::probe_hardware());
   out.chunks.pieces_bytes = budget.map_bytes;
   out.files.held_names_bytes = budget.names_bytes;
   out.chunks.disk = mount.disk_cache.get();

@@ -8,8 +8,8 @@
 #include "app/manage.h"
 #include "app/process/default_reactors.h"
 #include "app/process/reactor_metrics.h"
+#include "bootstrap/hardware.h"
 #include "manage/core/cluster_access.h"
-#include "manage/local/hardware.h"
 #include "runtime/kernel_tls.h"
 
 namespace claudefs::app {
@@ -57,7 +57,7 @@ Result<void> run_with_network(const NetworkFlags& flags, const std::string& clie
   options.reactors = flags.reactors;
   if (options.reactors == 0)
     options.reactors =
-        default_reactors(probe_hardware().cores, flags.shares_cores && flags.pinning.cpus.empty());
+        default_reactors(bootstrap::probe_hardware().cores, flags.shares_cores && flags.pinning.cpus.empty());
   runtime::place_reactor(0, options.reactors);
   const auto start = [&](runtime::Reactor& reactor) {
     runtime::open_transport(reactor.env(), transport);

@@ -73,7 +73,7 @@ void collect_shard_sums(const StatusReport& status, admin::MetricSet& set) {
   for (const auto& [task, bytes] :
        {std::pair("rebuild", storage.repair_bytes), std::pair("balance", storage.balance_bytes),
         std::pair("drain", status.draining.bytes), std::pair("reclaim", storage.reclaimable_bytes),
-        std::pair("upload", storage.unstored_bytes)})
+        std::pair("upload", storage.unstored_bytes), std::pair("restripe", storage.restripe_bytes)})
     gauge("claudefs_cluster_backlog_bytes", "Work that a background task has left.", bytes, {{"task", task}});
 }
 

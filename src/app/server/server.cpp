@@ -41,7 +41,7 @@ namespace {
 runtime::Task<Result<std::unique_ptr<store::Kv>>> make_rocks(runtime::Env& env, std::string directory,
                                                              u64 size_limit, u64 cache_bytes,
                                                              store::CipherPtr cipher) {
-  Hardware hardware = probe_hardware();
+  bootstrap::Hardware hardware = bootstrap::probe_hardware();
   hardware.metadata_disk = (co_await env.disk().space(std::filesystem::path(directory).parent_path())).total;
   if (size_limit != 0) hardware.metadata_disk = std::min(hardware.metadata_disk, size_limit);
   co_return store::open_rocks(env, directory, rocks_budget(hardware, cache_bytes), std::move(cipher));

@@ -12,14 +12,14 @@ namespace claudefs::app {
 
 Result<u64> parse_memory(std::string_view option, std::string_view text, u64 least) {
   TRY_ASSIGN(const u64 bytes, parse_capacity(option, text, least));
-  if (const u64 memory = probe_hardware().memory; bytes > memory)
+  if (const u64 memory = bootstrap::probe_hardware().memory; bytes > memory)
     log::warn("options", fmt::format("{} {} exceeds the {} of memory that this process may use: reduce it, "
                                      "or the kernel may kill the process",
                                      option, text, format_size(memory)));
   return bytes;
 }
 
-store::RocksOptions rocks_budget(const Hardware& hardware, u64 cache_bytes) {
+store::RocksOptions rocks_budget(const bootstrap::Hardware& hardware, u64 cache_bytes) {
   store::RocksOptions rocks;
   // The filters of a store that fills its disk take about this share of it.
   const u64 useful = std::min(hardware.memory / 16, hardware.metadata_disk / 64);

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "app/manage.h"
-#include "manage/local/hardware.h"
+#include "bootstrap/hardware.h"
 #include "store/kv.h"
 
 namespace claudefs::app {
@@ -11,6 +11,6 @@ namespace claudefs::app {
 Result<u64> parse_memory(std::string_view option, std::string_view text, u64 least);
 
 // `cache_bytes` 0: derived from the hardware. Pure.
-store::RocksOptions rocks_budget(const Hardware& hardware, u64 cache_bytes);
+store::RocksOptions rocks_budget(const bootstrap::Hardware& hardware, u64 cache_bytes);
 
 }  // namespace claudefs::app

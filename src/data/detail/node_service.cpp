@@ -228,7 +228,7 @@ Task<Result<Buffer>> pin_chunks(meta::ShardService* service, u16 kind, ShardId s
                                 Buffer body) {
   PinChunks op = co_await wire::decode<PinChunks>(body);
   meta::ShardMachine& machine = *service->machine(shard);
-  if (kind == PinChunksBriefly::kKind && meta::level_of(machine.reader()) < kBriefPinLevel)
+  if (kind == PinChunksBriefly::kKind && meta::level_of(machine.reader()) < meta::kBriefPinLevel)
     kind = PinChunks::kKind;
   const FindChunks find{std::move(op.hashes)};
   Result<ChunkPlaces> found;

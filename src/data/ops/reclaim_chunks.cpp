@@ -15,7 +15,7 @@ constexpr u32 kScanMax = 4096;
 
 // Chunks that lost their last reference before this may go.
 Hlc unreferenced_before(const meta::ApplyContext& context, Hlc safe) {
-  if (meta::level_of(context) < kOutageReclaimLevel) return safe;
+  if (meta::level_of(context) < meta::kOutageReclaimLevel) return safe;
   return std::max(safe, earlier(context.hlc(), kOutageGrace));
 }
 

@@ -34,7 +34,7 @@ Result<meta::Nothing> apply_replace_shards(meta::ApplyContext& context, const Re
 
 Result<BatchReplaceShards::Reply> apply_batch_replace_shards(meta::ApplyContext& context,
                                                              const BatchReplaceShards& op) {
-  if (meta::level_of(context) < kNodeScaleLevel) return fail(Errc::unsupported, meta::kNeedsLevel);
+  if (meta::level_of(context) < meta::kNodeScaleLevel) return fail(Errc::unsupported, meta::kNeedsLevel);
   BatchReplaceShards::Reply reply;
   for (const ReplaceShards& each : op.all)
     reply.is_done.push_back(apply_replace_shards(context, each) ? 1 : 0);

@@ -6,7 +6,7 @@
 namespace claudefs::data {
 
 static void note_index_shard(meta::ApplyContext& context, SegmentId segment, ShardId shard) {
-  if (meta::level_of(context) < kNodeScaleLevel) return;
+  if (meta::level_of(context) < meta::kNodeScaleLevel) return;
   IndexShards known = context.load<IndexShards>(index_shards_key(segment)).value_or(IndexShards());
   if (known.shards.size() == IndexShards::kMax || std::ranges::count(known.shards, shard) != 0) return;
   known.shards.push_back(shard);

@@ -33,7 +33,7 @@ Result<EventsHead> load_head(const ReadContext& state) {
 
 // For queries; the leader checks the level of commands before it proposes them.
 Result<EventsHead> read_head(const ReadContext& state) {
-  if (meta::level_of(state) < kEventsLevel) return fail(Errc::unsupported, meta::kNeedsLevel);
+  if (meta::level_of(state) < meta::kEventsLevel) return fail(Errc::unsupported, meta::kNeedsLevel);
   return load_head(state);
 }
 
@@ -185,7 +185,8 @@ Result<ReadSamples::Reply> read_samples(const ReadContext& state, const ReadSamp
 
 template <class Op>
 void add_gated_command(meta::OperationTable& table, meta::OperationTable::Apply<Op> apply) {
-  table.command<Op>(apply, meta::claims_nothing, {.procedure = meta::propose_if_known<Op, kEventsLevel>});
+  table.command<Op>(apply, meta::claims_nothing,
+                    {.procedure = meta::propose_if_known<Op, meta::kEventsLevel>});
 }
 
 }  // namespace

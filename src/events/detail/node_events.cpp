@@ -69,7 +69,7 @@ Event outage_event(const EventState& state, i64 now) {
 }  // namespace
 
 Topology topology_of(const cluster::ClusterMap& map, const Topology& before) {
-  Topology after{std::max({before.level, kEventsLevel, cluster::formats_of(map).level})};
+  Topology after{std::max({before.level, meta::kEventsLevel, cluster::formats_of(map).level})};
   for (const cluster::NodeView& node : map.nodes) {
     const NodeRecord* const known = find_record(before, node.id);
     NodeRecord& record = after.nodes.emplace_back(known != nullptr ? *known : NodeRecord{node.id});

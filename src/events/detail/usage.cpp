@@ -66,7 +66,7 @@ Result<meta::Nothing> apply_record_usage(meta::ApplyContext& context, const Reco
 }
 
 Result<ReadUsage::Reply> read_monthly_usage(const meta::ReadContext& state, const ReadUsage& op) {
-  if (meta::level_of(state) < kUsageLevel) return fail(Errc::unsupported, meta::kNeedsLevel);
+  if (meta::level_of(state) < meta::kUsageLevel) return fail(Errc::unsupported, meta::kNeedsLevel);
   ReadUsage::Reply reply{static_cast<i64>(load_usage_number(state, usage_through_key())),
                          load_usage_number(state, usage_covered_key(op.month))};
   state.scan(usage_table_key('u', {op.month}), monthly_usage_key(op.month, op.after) + '\0',
@@ -102,7 +102,7 @@ void ByteSeconds::add(u64 bytes, u64 seconds) {
 
 void register_usage_history(meta::OperationTable& table) {
   table.command<RecordUsage>(apply_record_usage, meta::claims_nothing,
-                             {.procedure = meta::propose_if_known<RecordUsage, kUsageLevel>});
+                             {.procedure = meta::propose_if_known<RecordUsage, meta::kUsageLevel>});
   table.query<ReadUsage>(read_monthly_usage);
 }
 

@@ -205,7 +205,7 @@ TEST_F(History, IsBoundedAndIgnoresARepeatedRequest) {
 }
 
 TEST_F(History, BeginsOnlyWhenAllNodesKnowIt) {
-  server(3).reads = kEventsLevel - 1;
+  server(3).reads = meta::kEventsLevel - 1;
   start_all();
   set_alerts({"node 2 is full"});
   EXPECT_EQ(call(ReadEventState()).error().code, Errc::unsupported);

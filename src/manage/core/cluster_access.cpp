@@ -8,9 +8,9 @@
 #include <fmt/format.h>
 
 #include "base/log.h"
+#include "bootstrap/hardware.h"
 #include "client/cluster_mount.h"
 #include "manage/core/cluster_access.h"
-#include "manage/local/hardware.h"
 #include "manage/local/process.h"
 
 namespace claudefs::manage {
@@ -86,7 +86,7 @@ runtime::Task<void> keep_result(runtime::Task<Result<void>> work, Result<void>& 
 
 Result<void> run_on_reactor(std::function<runtime::Task<Result<void>>(runtime::Reactor&)> work,
                             runtime::ReactorOptions options) {
-  const unsigned cores = probe_hardware().cores;
+  const unsigned cores = bootstrap::probe_hardware().cores;
   if (options.reactors == 0) options.reactors = std::min(cores, kMaxReactors);
   options.max_offload_threads = std::max(cores, options.reactors);
   TRY_ASSIGN(std::unique_ptr<runtime::Reactor> reactor, runtime::Reactor::create(options));

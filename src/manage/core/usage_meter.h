@@ -8,7 +8,7 @@
 namespace claudefs::manage {
 
 // Charges the present usage for the time since the last measurement. Any number of callers may race.
-// Errors: unsupported (below events::kUsageLevel), and the router's.
+// Errors: unsupported (below meta::kUsageLevel), and the router's.
 runtime::Task<Result<void>> record_usage(admin::Cluster cluster);
 
 // A server's task: does that every four hours while it `leads`. The environment has the cluster's clock.

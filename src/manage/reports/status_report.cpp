@@ -85,6 +85,7 @@ void add_figures(StatusReport& report, const ShardFigures& more) {
   s.repair_bytes += more.storage.repair_bytes;
   s.restripe_bytes += more.storage.restripe_bytes;
   s.restripe_frees += more.storage.restripe_frees;
+  s.restripe_rate += more.storage.restripe_rate;
   s.repaired_bytes += more.storage.repaired_bytes;
   s.repair_rate += more.storage.repair_rate;
   s.reclaimable_bytes += more.storage.reclaimable_bytes;

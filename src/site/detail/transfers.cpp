@@ -226,7 +226,7 @@ Task<meta::ContentDelta> Transfers::fetch_delta(FileVersion file, u64 size, u64 
   meta::ContentDelta delta;
   co_await add_pieces(file, std::move(listed.pieces), offset, offset + bytes,
                       FileVersion(base, kAnyDataVersion), twin, &delta,
-                      replica_.level >= data::kBriefPinLevel);
+                      replica_.level >= meta::kBriefPinLevel);
   adjust_budget(bytes, began);
   co_return delta;
 }

@@ -70,7 +70,7 @@ bool SegmentIndexer::has_work(ShardId shard) const {
   if (state == nullptr || background_.stopping) return false;
   if (!state->load<SegmentIndexHead>(kIndexHeadKey).value_or(SegmentIndexHead()).is_complete())
     return meta::level_of(*state) >= 3;
-  return !has_strip_sums(*state) && meta::level_of(*state) >= kNodeScaleLevel;
+  return !has_strip_sums(*state) && meta::level_of(*state) >= meta::kNodeScaleLevel;
 }
 
 // This never ends, because a restore from an older backup replaces the shard's rows.

@@ -57,7 +57,7 @@ void Sweeper::add_ranges(const std::vector<store::SegmentIds>& ranges) {
 void Sweeper::add_all_after_outage() {
   const std::vector<cluster::NodeFormats>& formats = background_.router.map().formats;
   const bool are_told = std::ranges::any_of(
-      formats, [](const cluster::NodeFormats& node) { return node.level >= kNodeScaleLevel; });
+      formats, [](const cluster::NodeFormats& node) { return node.level >= meta::kNodeScaleLevel; });
   if (std::exchange(outages_seen_, background_.watch.returns()) != background_.watch.returns() && !are_told)
     add_ranges({{SegmentId{}, SegmentId{~u64{0}}}});
 }

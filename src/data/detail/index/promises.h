@@ -2,6 +2,7 @@
 #pragma once
 
 #include "meta/hlc.h"
+#include "meta/levels.h"
 
 namespace claudefs::data {
 
@@ -30,6 +31,5 @@ inline constexpr runtime::Duration kSegmentGrace = std::chrono::seconds(2);  // 
 // Garbage of this age need not precede the safe point, which stands still while a shard is unavailable. Only
 // the pins and grants that protect it must.
 inline constexpr runtime::Duration kOutageGrace = std::chrono::minutes(1);
-inline constexpr u32 kOutageReclaimLevel = 3;
 
 }  // namespace claudefs::data

@@ -186,7 +186,7 @@ bool predates_restore(const meta::ReadContext& context, Hlc safe) {
 bool removable(const meta::ReadContext& context, const SegmentRecord& record, Hlc safe, Hlc now) {
   if (!is_empty(record) || predates_restore(context, safe)) return false;
   if (is_closed_to_commits(record, safe) && now > later(record.changed, kOutageGrace) &&
-      meta::level_of(context) >= kOutageReclaimLevel)
+      meta::level_of(context) >= meta::kOutageReclaimLevel)
     return true;
   if (record.is_final())
     return settled(record, safe) && safe > record.changed && now > later(record.changed, kSegmentGrace);

@@ -335,7 +335,7 @@ Result<meta::Nothing> apply_index_segments(meta::ApplyContext& context, const In
   if (op.discard) discard_segment_index(context);
   SegmentIndexHead head = context.load<SegmentIndexHead>(kIndexHeadKey).value_or(SegmentIndexHead());
   const std::size_t count = std::clamp<u32>(op.segments_max, 1, kIndexBatchMax);
-  if (meta::level_of(context) >= kNodeScaleLevel && !has_strip_sums(context)) {
+  if (meta::level_of(context) >= meta::kNodeScaleLevel && !has_strip_sums(context)) {
     for (const SegmentRecord& record : build_strip_sums(context, count))
       if (record.id <= head.indexed_through) add_to_restripe_queue(context, record);
     ++head.version;

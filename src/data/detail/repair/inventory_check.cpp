@@ -232,7 +232,7 @@ Task<std::set<NodeId>> InventoryCheck::check_table(std::set<NodeId> nodes) {
   const std::set<NodeId> without_sums = differences.without_sums;
   // Below that level, nodes sweep everything by themselves after an outage.
   if (const meta::ReadContext* state = background_.state(shard_);
-      state != nullptr && meta::level_of(*state) >= kNodeScaleLevel)
+      state != nullptr && meta::level_of(*state) >= meta::kNodeScaleLevel)
     for (const NodeId node : without_sums) differences.of_node[node] = {segments_of(shard_)};
   leave_out(co_await check_differences(std::move(differences)));
   if (!without_sums.empty()) {

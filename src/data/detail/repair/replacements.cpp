@@ -46,7 +46,7 @@ Task<Result<void>> Replacement::commit(ReplaceShards op) {
   const ShardId shard = shard_of(op.segment);
   end_writing();
   if (const meta::ReadContext* state = background.state(shard);
-      state == nullptr || meta::level_of(*state) < kNodeScaleLevel) {
+      state == nullptr || meta::level_of(*state) < meta::kNodeScaleLevel) {
     co_await background.router.call(shard, std::move(op));
     co_return Result<void>();
   }

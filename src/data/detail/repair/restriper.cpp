@@ -43,8 +43,9 @@ Restriper::Restriper(Background& background, Rebuilder& rebuilder, ShardId shard
       at_once_(background.budget.moves),
       permits_(background.semaphores.get("restripe", at_once_)) {}
 
-void Restriper::summarize(const LayoutPolicy& layouts, StorageSummaryReply& reply) const {
+void Restriper::summarize(const LayoutPolicy& layouts, StorageSummaryReply& reply) {
   if (!layouts.allows_wide()) return;
+  reply.restripe_rate = rate_.per_second();
   for (const auto& [stripes, bytes] : sums_) {
     const Layout target = layouts.target(stripes.wanted, stripes.least_length());
     // What only needs the least layout is repair's.
@@ -116,9 +117,11 @@ Task<bool> Restriper::rewrite(SegmentId segment) {
   std::optional<Stripe> stripe = background_.nodes.layouts().place(
       segment, wanted_of(*state, segment), record->length, restripe_targets(background_.nodes));
   if (!stripe || !is_weaker(record->layout, stripe->layout)) co_return true;
+  const u32 length = record->length;
   const Rebuilder::Outcome outcome =
       co_await rebuilder_.lay_out(std::move(*record), 0, stripe->layout, std::move(stripe->nodes));
   if (outcome != Rebuilder::Outcome::done) co_return false;
+  rate_.add(length);
   CFS_PROBE(data_restriped, "a long segment gets the wider stripe of a grown cluster");
   co_return true;
 }

@@ -17,7 +17,7 @@ class Restriper {
   Restriper(Background& background, Rebuilder& rebuilder, ShardId shard, std::function<bool()> is_repairing);
   runtime::Task<void> run();  // until destroyed or stopping
   void set_sums(StripeClasses sums) { sums_ = std::move(sums); }
-  void summarize(const LayoutPolicy& layouts, StorageSummaryReply& reply) const;
+  void summarize(const LayoutPolicy& layouts, StorageSummaryReply& reply);
 
  private:
   bool may_work() const;
@@ -33,6 +33,7 @@ class Restriper {
   runtime::SharedSemaphore permits_;  // over all shards of this node
   StripeClasses sums_;
   RetryTimes<SegmentId> retry_;
+  RateMeter rate_{background_.env};
 };
 
 }  // namespace claudefs::data

@@ -5,9 +5,9 @@
 #include <filesystem>
 #include <fstream>
 
-#include "manage/local/hardware.h"
+#include "bootstrap/hardware.h"
 
-namespace claudefs::manage::cgroup_limit_test {
+namespace claudefs::bootstrap::cgroup_limit_test {
 
 constexpr u64 kUnlimited = ~u64{0};
 
@@ -71,4 +71,4 @@ TEST_F(CgroupLimit, version_1_has_a_hierarchy_for_each_controller) {
   EXPECT_EQ(cgroup1_limit("cpu", "quota", "period", root_), 3u);
 }
 
-}  // namespace claudefs::manage::cgroup_limit_test
+}  // namespace claudefs::bootstrap::cgroup_limit_test
