@@ -16,8 +16,8 @@ MIB = 1 << 20
 Counts = defaultdict[str, float]
 
 
-def write_noise(path: str, mebibytes: int) -> None:
-    with open(path, "wb", buffering=0) as file:
+def write_noise(path: str, mebibytes: int, mode: str = "wb") -> None:
+    with open(path, mode, buffering=0) as file:
         for _ in range(mebibytes):
             file.write(os.urandom(MIB))
         os.fsync(file.fileno())
@@ -64,22 +64,41 @@ class Cluster:
             return bool(status["cluster"]["state"] == "healthy")
         lib.wait_for(is_healthy, 600, "a healthy cluster", 1)
 
-    def mount(self) -> str:
+    def stored_when_reduced(self) -> int:
+        """Waits until recompression has examined everything, and the figure stands still."""
+        seen: list[int] = []
+
+        def is_reduced() -> bool:
+            space = json.loads(self.run("status", "--cluster", self.file, "--json"))["space"]
+            seen.append(space["stored"])
+            return bool(space["second_tier_waiting"] == 0 and seen[-4:] == 4 * seen[-1:])
+        lib.wait_for(is_reduced, 1200, "the end of recompression", 5)
+        return seen[-1]
+
+    def mount(self, volume: str = "default", *options: str) -> str:
         """Returns a directory on a new mount. It is not the root, whose shard is the main reactor's."""
         path = f"{self.work}/mount-{len(self.mounts)}"
         os.mkdir(path)
-        self.run("mount", f"127.0.0.1:{self.ports[1]}", path, "--cluster", self.file, "--no-trash",
-                 "-o", "dirty=256MiB", "--log-file", f"{path}.log")
+        self.run("mount", f"127.0.0.1:{self.ports[1]}/{volume}", path, "--cluster", self.file, "--no-trash",
+                 "-o", "dirty=256MiB", "--log-file", f"{path}.log", *options)
         self.mounts.append(path)
         os.makedirs(f"{path}/job", exist_ok=True)
         return f"{path}/job"
+
+    def remount(self, *options: str) -> str:
+        """Replaces the last mount by one that has nothing cached."""
+        self.run("umount", self.mounts[-1])
+        return self.mount("default", *options)
 
     def metrics(self, node: int) -> dict[str, float]:
         page = lib.metrics(f"127.0.0.1:{self.ports[node] + 1000}")
         return {name.removeprefix("claudefs_"): value for name, value in page.items()}
 
     def counts(self) -> Counts:
-        """The running nodes' metrics, summed; and their Raft entries, and their reactors' wakeups and seconds."""
+        """The running nodes' metrics, summed; and their Raft entries, and their reactors' wakeups and seconds.
+
+        The last mount's metrics begin with "mount ".
+        """
         out: Counts = defaultdict(float, seconds=time.monotonic())
         entries: Counts = defaultdict(float)
         for node, server in self.servers.items():
@@ -95,6 +114,10 @@ class Cluster:
                     out[f"{kind} wakeups"] += int(re.findall(r"\nvoluntary_ctxt_switches:\s*(\d+)",
                                                              (thread / "status").read_text())[0])
         out["entries"] = sum(entries.values())
+        out["loopback bytes"] = int(re.findall(r"\blo:\s*(\d+)", Path("/proc/net/dev").read_text())[0])
+        for path in filter(os.path.ismount, self.mounts[-1:]):
+            for name, value in lib.mount_metrics(f"{path}.log").items():
+                out[f"mount {name.removeprefix('claudefs_')}"] = value
         return out
 
     @contextlib.contextmanager

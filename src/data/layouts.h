@@ -11,10 +11,13 @@
 
 namespace claudefs::data {
 
-// One strip must be able to hold it all, and fit into a frame of 16 MiB.
+// It must fit into a frame of 16 MiB.
 inline constexpr u32 kSegmentMax = 15_MiB;
 // The limit of open segments, and of all below meta::kLargeDataLevel.
 inline constexpr u32 kSmallSegmentMax = 2_MiB;
+
+// The share of all nodes' space, in percent, that wide stripes must be able to fill.
+inline constexpr u64 kPlannedFill = 90;
 
 // Segments from `length` on have up to `data_strips`. A strip costs a header, rounding, rows and calls, so
 // wide stripes keep 192 KiB in each. There are few classes, because each has placement groups of its own.
@@ -38,11 +41,12 @@ class LayoutPolicy {
   LayoutPolicy() = default;
   explicit LayoutPolicy(const cluster::ClusterMap& map);
   bool allows_wide() const { return allows_wide_; }
-  const std::vector<NodeId>& members() const { return members_; }  // the nodes that are not being drained
 
   // While all nodes are up and have room.
   Layout target(Redundancy wanted = {}, u64 length = kSegmentMax) const;
   u32 segment_bytes(Redundancy wanted = {}) const;  // the most that a writer puts into one
+  // No more than suits the nodes that take clients' data now.
+  u32 client_segment_bytes(Redundancy wanted) const;
 
   // On these nodes. Nothing: they are too few for the data to survive another failure.
   std::optional<Layout> choose(Redundancy wanted, u64 length, std::vector<NodeId> candidates) const;
@@ -56,11 +60,13 @@ class LayoutPolicy {
   std::optional<Layout> choose_and_filter(Redundancy wanted, u64 length, std::vector<NodeId>& nodes) const;
   Layout widest_on(Redundancy wanted, u64 length, const std::vector<NodeId>& nodes) const;
   bool fits(Layout layout, const std::vector<NodeId>& nodes, bool after_a_failure = false) const;
+  bool can_fill(Layout layout, const std::vector<u64>& sizes) const;
 
   bool allows_wide_ = false;
   std::size_t total_ = 1;
   std::vector<NodeId> members_;
   std::vector<NodeId> full_;
+  std::vector<NodeId> open_to_clients_;
   std::map<NodeId, u64> sizes_;
   cluster::Racks racks_;
   bool survives_a_rack_ = false;  // 4+2 does, so wider layouts must

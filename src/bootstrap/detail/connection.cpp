@@ -55,7 +55,8 @@ client::ClusterMount::Settings Connection::settings_for(const cluster::ClusterSp
   settings.connect_within = 2 * options_.connect_timeout;  // start_within() ends it
   settings.patience = options_.timeout;
   settings.chunks.cache_bytes = options_.cache_bytes;
-  settings.chunks.pieces_bytes = options_.map_bytes;
+  // Many processes of a job may share the machine's memory, so the option `cache` bounds this too.
+  settings.chunks.pieces_bytes = std::min(options_.map_bytes, options_.cache_bytes);
   settings.chunks.signed_gets = signed_gets_.get();
   settings.files = options_.files;
   return settings;

@@ -186,8 +186,7 @@ class FakeClient final : public net::Client {
     const u64 sent = payload.size();
     request.payload = std::move(payload);
     const auto* known = node.methods.find(method);
-    if (known == nullptr || method == unknown_method)
-      co_return fail(Errc::unsupported, "this node does not know the method");
+    if (known == nullptr) co_return fail(Errc::unsupported, "this node does not know the method");
     Result<net::Reply> reply = co_await known->handler(std::move(request)).result();
     if (reply) received += reply->payload.size();
     if (reply && time_for_byte != 0ns) {
@@ -203,7 +202,6 @@ class FakeClient final : public net::Client {
   }
   runtime::Task<void> stop() override { co_return; }
   u64 calls = 0;
-  u16 unknown_method = 0;              // as for nodes of an older release
   u64 received = 0;                    // bytes of payloads
   runtime::Duration time_for_byte{0};  // on the one line that all payloads share
   runtime::Duration longest_queue{0};  // on that line

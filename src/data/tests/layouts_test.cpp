@@ -93,6 +93,25 @@ TEST(Layouts, CountNeitherDrainedNorSmallNodesAndAvoidFullOnes) {
   EXPECT_EQ(text(LayoutPolicy(map).choose({}, 8_MiB, map.up())), "4+2");
 }
 
+TEST(Layouts, StayNarrowIfWideOnesWouldLeaveLargeNodesEmpty) {
+  for (const auto& [large, times, layout] : {std::tuple<std::size_t, u64, std::string>{4, 3, "4+2"},
+                                             {4, 2, "4+2"},
+                                             {1, 2, "8+2"},
+                                             {11, 2, "8+2"}}) {
+    cluster::ClusterMap map = map_of(12);
+    for (std::size_t i = 0; i < large; ++i) map.shard_bytes_allowed[i] *= times;
+    EXPECT_EQ(target(map), layout) << large << " of " << times;
+  }
+}
+
+TEST(Layouts, KeepStripsWithinWhatZonedDevicesTake) {
+  cluster::ClusterMap map = map_of(24);
+  EXPECT_EQ(text(LayoutPolicy(map).choose({1, 3}, kSegmentMax, map.up())), "4+3");
+  EXPECT_EQ(LayoutPolicy(map).client_segment_bytes({}), kSegmentMax);
+  for (std::size_t i = 2; i < 24; ++i) map.nodes[i].stats.shard_bytes = 1024_GiB - 32_MiB;
+  EXPECT_EQ(LayoutPolicy(map).client_segment_bytes({}), kSmallSegmentMax) << "two nodes take it as 1+1";
+}
+
 TEST(Layouts, SurviveARackWheneverTheNarrowOneDoes) {
   for (u16 nodes = 12; nodes <= 40; ++nodes)
     for (u16 racks = 3; racks <= 10; ++racks) {
@@ -118,6 +137,14 @@ TEST(Layouts, SuspectsAreAllSetsUpToTheParityTheSmallestFirst) {
   EXPECT_EQ(suspects_of(3, 2), (std::vector<ShardMask>{1, 2, 4, 3, 5, 6}));
   EXPECT_EQ(suspects_of(19, 3).size(), 19u + 171 + 969);
   EXPECT_TRUE(suspects_of(4, 0).empty());
+  SegmentRecord wide;
+  wide.state = SegmentState::sealed;
+  wide.layout = {16, 3};
+  wide.nodes.resize(19);
+  wide.length = 8_MiB;
+  EXPECT_EQ(suspects_of(wide, {1_MiB, 128_KiB}).front(), 4u);
+  EXPECT_EQ(suspects_of(wide, {1_MiB, 128_KiB}).size(), 1u + 18 + 153);
+  EXPECT_EQ(suspects_of(wide, {0, 8_MiB}).size(), 16u + 171 - 3);
 }
 
 }  // namespace layouts_test

@@ -150,6 +150,20 @@ TEST(PieceRead, ALargeCompressedChunkIsReadInPiecesAlsoWhereItSpansStrips) {
   EXPECT_LT(rig.client.received, 5 * 32_KiB);
 }
 
+TEST(PieceRead, ALargeChunkIsReadInPiecesAfterRecompression) {
+  CompressedRig rig(0, {}, 60s);
+  const std::vector<Buffer> small = tables(30);
+  for (auto next = small.begin(); next != small.end(); next += 6)
+    rig.plain.push_back(Buffer::join(std::vector(next, next + 6)));
+  rig.stored = rig.store(rig.plain);
+  rig.world.run_for(200s);
+  ASSERT_GT(rig.status().saved_bytes, 100_KiB);
+  rig.restart_client();
+  rig.expect_part_of_each(70'000);
+  EXPECT_EQ(rig.io->stats().chunks_read, 0u);
+  EXPECT_LT(rig.client.received, 5 * 48_KiB);
+}
+
 TEST(PieceRead, ACompressedChunkWithoutAProofIsOneRequestToo) {
   CompressedRig rig(20, {.in_pieces = false});
   rig.refer({{rig.stored.chunks.back()}}, -1);  // so that the segment seems to have room for proofs

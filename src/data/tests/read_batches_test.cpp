@@ -13,8 +13,9 @@ using runtime::Task;
 constexpr u32 kChunk = 120'000;
 
 struct BatchRig : ServiceRig {
-  explicit BatchRig(std::size_t chunks) : ServiceRig(3), plain(noises(chunks, kChunk, 1)) {
-    router.level = meta::kDataPathLevel;
+  explicit BatchRig(std::size_t chunks, u32 level = meta::kNodeScaleLevel)
+      : ServiceRig(3), plain(noises(chunks, kChunk, 1)) {
+    router.level = level;
     router.rebuild();
     stored = store(plain);
     world.run_for(1s);
@@ -93,8 +94,7 @@ TEST(ReadBatches, AHungNodeIsReadAround) {
 }
 
 TEST(ReadBatches, OlderNodesGetSingleReads) {
-  BatchRig rig(100);
-  rig.client.unknown_method = ShardReadMany::kMethod;
+  BatchRig rig(100, meta::kDataPathLevel);
   const double calls = rig.calls_per_read(64);
   EXPECT_GT(calls, 0.8);
   EXPECT_LT(calls, 1.2);

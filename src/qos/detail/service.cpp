@@ -174,8 +174,9 @@ class ServiceImpl final : public Service {
     for (const Usage& usage : report.served) {
       co_await check_resource(usage.resource);
       reply.accounts.push_back(coordinator->charge(consumer_of(usage.payer), usage.resource, usage.amount));
+      // That of short segments, which has the most parity: rather charge too little.
       if (usage.resource == Resource::write)
-        reply.accounts.back().layout = layouts_.target(meta::redundancy_of(state(), usage.payer.volume));
+        reply.accounts.back().layout = layouts_.target(meta::redundancy_of(state(), usage.payer.volume), 0);
     }
     co_return wire::encode(reply);
   }

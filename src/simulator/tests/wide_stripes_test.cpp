@@ -55,6 +55,16 @@ struct Rig : FileRig {
     for (const auto& server : cluster.servers()) sum += server->node->shards().used_bytes();
     return sum;
   }
+  u64 percent_full() {
+    return 100 * raw_bytes() /
+           (cluster.servers().size() * leader().node->membership().map().nodes[0].stats.shard_bytes_max);
+  }
+  void fill_to(u64 percent) {
+    for (int file = 0; percent_full() < percent && !::testing::Test::HasFailure(); ++file) {
+      stream(std::to_string(file), noise_for(std::to_string(file), 7_MiB));
+      world.run_for(200ms);
+    }
+  }
   Server& leader() {
     return **std::ranges::find_if(cluster.servers(),
                                   [](const auto& server) { return server->serves() && server->leads({}); });
@@ -192,7 +202,7 @@ TEST(WideStripes, one_lost_strip_of_three_spare_ones_is_rebuilt) {
   EXPECT_EQ(rig.summary().failures_survived, 3);
 }
 
-TEST(WideStripes, a_shrunk_cluster_narrows_and_a_whole_segment_fits_into_one_strip) {
+TEST(WideStripes, a_shrunk_cluster_narrows_and_a_long_segment_gains_parity) {
   Rig rig(18, {.fast_devices = true, .raw_servers = 0x15555});
   ASSERT_TRUE(rig.call({}, meta::SetRedundancy{meta::kDefaultVolumeName, {16, 2}}));
   rig.world.run_for(2s);
@@ -206,8 +216,42 @@ TEST(WideStripes, a_shrunk_cluster_narrows_and_a_whole_segment_fits_into_one_str
   rig.world.run_for(2s);
   rig.stream("copy", content);
   rig.world.run_for(30s);
-  EXPECT_EQ(rig.layouts(12_MiB), Layouts{"1+3"});
+  EXPECT_EQ(rig.layouts(12_MiB), Layouts{"4+3"});
   EXPECT_TRUE(rig.streams_back("file", content));
+}
+
+TEST(WideStripes, a_drain_keeps_the_stripes_that_still_fit) {
+  Rig rig(12);
+  const Buffer content = noise_for("file", 15_MiB);
+  rig.stream("file", content);
+  const NodeId drained = rig.segments().front().nodes.front();
+  ASSERT_TRUE(rig.call({}, meta::DrainNode{drained, true, false}));
+  rig.world.run_for(30s);
+  EXPECT_EQ(rig.layouts(), Layouts{"8+2"});
+  for (const data::SegmentRecord& each : rig.segments())
+    EXPECT_EQ(std::ranges::count(each.nodes, drained), 0);
+  EXPECT_TRUE(rig.streams_back("file", content));
+}
+
+TEST(WideStripes, a_rebuild_uses_other_racks_when_its_own_is_full) {
+  Rig rig(15, {.racks = 5, .server_bytes = 64_MiB});
+  rig.fill_to(72);
+  ASSERT_EQ(rig.layouts(), Layouts{"8+2"});
+  rig.crash_holders(rig.segments().front(), 1);
+  rig.world.run_for(4min);
+  EXPECT_EQ(rig.summary().degraded + rig.summary().at_risk, 0u);
+}
+
+TEST(WideStripes, new_racks_narrow_stripes_only_while_there_is_room) {
+  Rig rig(12, {.server_bytes = 64_MiB});
+  rig.fill_to(82);
+  for (u16 i = 0; i < 12; ++i) {
+    const std::string address = rig.leader().node->membership().map().nodes[i].address;
+    ASSERT_TRUE(rig.call({}, meta::AddNode{address, fmt::format("rack{}", i % 3)}));
+  }
+  rig.world.run_for(3min);
+  EXPECT_EQ(rig.layouts(), (Layouts{"4+2", "8+2"}));
+  EXPECT_LT(rig.percent_full(), 95u);
 }
 
 TEST(WideStripes, compaction_keeps_them_wide) {

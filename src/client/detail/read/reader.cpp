@@ -128,14 +128,17 @@ void Reader::fetch_part_ahead(const meta::Extent& extent) {
   const std::vector<PartPtr>* known = parts_.peek(ref->hash);
   std::vector<PartPtr> parts = known != nullptr ? *known : std::vector<PartPtr>();
   const auto part = std::make_shared<Part>(common_.env.executor(), ref->offset_in_chunk, length);
+  PartPtr first = parts.empty() ? nullptr : parts.front();
   parts.push_back(part);
   u64 memory = 0;
   for (const PartPtr& each : parts) memory += kPartOverhead + each->length;
   parts_.put(ref->hash, std::move(parts), memory);
-  common_.scope.spawn(fetch_part(*ref, part));
+  common_.scope.spawn(fetch_part(*ref, part, std::move(first)));
 }
 
-Task<void> Reader::fetch_part(meta::ChunkRef ref, PartPtr part) {
+// The chunk's `first` part brings its proof, or else all of it, which the others then need not fetch again.
+Task<void> Reader::fetch_part(meta::ChunkRef ref, PartPtr part, PartPtr first) {
+  if (first != nullptr) co_await first->fetched.wait();
   const std::shared_ptr<data::ChunkIo> io = session_.chunk_io();
   const Result<Buffer> bytes = co_await io->read_only_part(ref, part->offset, part->length).result();
   if (bytes) part->bytes = Buffer::copy_of(bytes->span());  // a slice would keep its whole chunk

@@ -48,7 +48,7 @@ class Reader {
   using PartPtr = std::shared_ptr<Part>;
   PartPtr find_part(const codec::ChunkHash& hash, u32 offset, u32 length) const;
   void fetch_part_ahead(const meta::Extent& extent);
-  Task<void> fetch_part(meta::ChunkRef ref, PartPtr part);
+  Task<void> fetch_part(meta::ChunkRef ref, PartPtr part, PartPtr first);
   Task<void> fetch_chunk(meta::ChunkRef ref);
 
   Common common_;

@@ -189,11 +189,8 @@ Task<void> ChunkIoImpl::prefetch_base(codec::ChunkHash base, u32 chunk_length) {
 Task<Result<Buffer>> ChunkIoImpl::open_around_lies(meta::ChunkRef ref, SegmentPtr record, SegmentRange range,
                                                    Use use) {
   const bool sealed = record->state == SegmentState::sealed;
-  const std::size_t places = sealed ? record->nodes.size() : record->journals.size();
-  const unsigned spare =
-      sealed ? record->layout.parity_shards : static_cast<unsigned>(std::max<std::size_t>(places, 1) - 1);
   Error last{Errc::corrupt, fmt::format("chunk {} is damaged in every copy", ref.hash.to_hex())};
-  for (const ShardMask without : suspects_of(static_cast<unsigned>(places), spare)) {
+  for (const ShardMask without : suspects_of(*record, range)) {
     Result<Buffer> stored = co_await reader_.read(record, range, without).result();
     if (!stored) {
       last = std::move(stored.error());
@@ -209,7 +206,7 @@ Task<Result<Buffer>> ChunkIoImpl::open_around_lies(meta::ChunkRef ref, SegmentPt
     CFS_PROBE(data_read_around_lies, "a copy that checks holds wrong bytes");
     log::warn("data", "a copy of a chunk holds its checksums and is wrong; the others are right",
               {log::kv("segment", record->id), log::kv("offset", range.offset)});
-    for (u8 i = 0; sealed && i < places; ++i)
+    for (u8 i = 0; sealed && i < record->nodes.size(); ++i)
       if ((without >> i & 1) != 0) report({record->id, record->key_of(i).generation, i, true});
     co_return plain;
   }

@@ -217,12 +217,12 @@ Task<Result<void>> ChunkIoImpl::seal_new(BatchPtr batch) {
   if (bytes > kSmallSegmentMax / 2 && nodes_.layouts().allows_wide()) {
     // If no grant comes, the write fails later.
     (void)co_await pool_.learn_wanted().result();
-    batch->segment_limit = nodes_.layouts().segment_bytes(pool_.wanted());
+    batch->segment_limit = nodes_.layouts().client_segment_bytes(pool_.wanted());
   }
   batch->assign_slots();
   auto results = std::make_shared<std::vector<Result<Buffer>>>(batch->fresh.size());
   // The compaction of older nodes would drop piece proofs.
-  const bool proves_pieces = nodes_.is_at_data_path_level();
+  const bool proves_pieces = nodes_.is_at_level(meta::kDataPathLevel);
   co_await runtime::compute(env_, batch->fresh.size(), bytes, [batch, results, proves_pieces](std::size_t n) {
     Batch::Chunk& chunk = batch->chunks[batch->fresh[n]];
     Result<Buffer>& stored = (*results)[n];

@@ -116,14 +116,14 @@ Task<Result<Location>> ChunkIoImpl::locate(meta::ChunkRef ref) {
 
 void ChunkIoImpl::note_part_read(const SegmentRecord& record) {
   read_reporter_.note(record.id);
-  if (!record.reduced && nodes_.is_at_data_path_level()) read_reporter_.note_part(record.id);
+  if (!record.reduced && nodes_.is_at_level(meta::kDataPathLevel)) read_reporter_.note_part(record.id);
 }
 
 // No record says whether a chunk has a proof, so this tries. After any error the caller reads the whole
 // chunk.
 Task<Result<Buffer>> ChunkIoImpl::read_with_proof(meta::ChunkRef ref, codec::PieceTable::Range part) {
   if (!codec::provable_header(ref.chunk_length, ref.hint.length) &&
-      !(nodes_.is_at_data_path_level() && may_have_piece_proof(ref.chunk_length, ref.hint.length)))
+      !(nodes_.is_at_level(meta::kDataPathLevel) && may_have_piece_proof(ref.chunk_length, ref.hint.length)))
     co_return fail(Errc::not_found);
   const Location at = co_await locate(ref);
   const SegmentPtr record = co_await directory_.find(at.segment);
@@ -133,7 +133,8 @@ Task<Result<Buffer>> ChunkIoImpl::read_with_proof(meta::ChunkRef ref, codec::Pie
   if (const std::optional<codec::ChunkHeader> header = codec::provable_header(ref.chunk_length, at.length))
     co_return co_await read_raw_part(ref, record, at, *header, part).result();
   const bool is_delta = bases_.find(ref.hash) != nullptr;
-  if (is_delta || !may_have_piece_proof(ref.chunk_length, at.length) || !nodes_.is_at_data_path_level())
+  if (is_delta || !may_have_piece_proof(ref.chunk_length, at.length) ||
+      !nodes_.is_at_level(meta::kDataPathLevel))
     co_return fail(Errc::not_found);
   co_return co_await read_compressed_part(ref, record, at, part).result();
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <numeric>
 
+#include "data/capacity.h"
 #include "data/detail/index/placement.h"
 #include "data/detail/index/wanted.h"
 #include "meta/data_path.h"
@@ -12,6 +13,7 @@ namespace {
 
 constexpr Layout kBaseLayout{4, 2};
 constexpr u64 kStripBytes = 1_MiB;
+constexpr u64 kMaxStripBytes = 4_MiB - 64_KiB;  // zoned devices take 4 MiB, with the header
 // A wide stripe avoids nodes with less free space. That is within the servers' reserve, so that compaction
 // does not narrow the stripes of a full cluster.
 constexpr u64 kRoomForStrips = 8_MiB;
@@ -60,13 +62,35 @@ LayoutPolicy::LayoutPolicy(const cluster::ClusterMap& map)
     if (size != 0 && node.stats.shard_bytes + kRoomForStrips > size) full_.push_back(node.id);
     if (std::ranges::count(map.draining, node.id) != 0) continue;
     members_.push_back(node.id);
+    if (node.state == cluster::NodeState::up &&
+        (size == 0 || free_for_clients(size, node.stats.shard_bytes) != 0))
+      open_to_clients_.push_back(node.id);
     allowed.push_back(i < map.shard_bytes_allowed.size() ? map.shard_bytes_allowed[i] : 0);
   }
   if (!allows_wide_) return;
   wide_ = wide_layouts_for(count_large_nodes(allowed));
   survives_a_rack_ = !racks_.empty();  // so that fits() counts by racks
   survives_a_rack_ = survives_a_rack_ && fits(kBaseLayout, members_);
-  std::erase_if(wide_, [this](Layout layout) { return !fits(layout, members_, true); });
+  std::erase_if(wide_,
+                [&](Layout layout) { return !fits(layout, members_, true) || !can_fill(layout, allowed); });
+}
+
+// A node takes one strip of a stripe, and a rack no more than may be lost. So large nodes or racks stay
+// partly empty, and the others would be full long before the cluster. `sizes` are those of members_; 0:
+// unknown.
+bool LayoutPolicy::can_fill(Layout layout, const std::vector<u64>& sizes) const {
+  if (std::ranges::count(sizes, 0) != 0) return true;
+  const u64 for_a_node =
+      std::accumulate(sizes.begin(), sizes.end(), u64{0}) / 100 * kPlannedFill / shards_of(layout);
+  u64 room = 0;
+  std::map<std::string_view, u64> in_rack;
+  for (std::size_t i = 0; i < members_.size(); ++i) {
+    const auto rack = racks_.find(members_[i]);
+    (survives_a_rack_ && rack != racks_.end() ? in_rack[rack->second] : room) +=
+        std::min(sizes[i], for_a_node);
+  }
+  for (const auto& [rack, bytes] : in_rack) room += std::min(bytes, layout.parity_shards * for_a_node);
+  return room >= shards_of(layout) * for_a_node;
 }
 
 // True if each strip gets a node, and no rack more strips than may be lost.
@@ -103,6 +127,12 @@ u32 LayoutPolicy::segment_bytes(Redundancy wanted) const {
       std::clamp<u64>(target(wanted).data_shards * kStripBytes, kSmallSegmentMax, kSegmentMax));
 }
 
+u32 LayoutPolicy::client_segment_bytes(Redundancy wanted) const {
+  if (open_to_clients_.empty()) return kSmallSegmentMax;
+  const u64 bytes = widest_on(wanted, kSegmentMax, open_to_clients_).data_shards * kStripBytes;
+  return static_cast<u32>(std::clamp<u64>(bytes, kSmallSegmentMax, segment_bytes(wanted)));
+}
+
 std::vector<NodeId> LayoutPolicy::with_room(std::vector<NodeId> nodes) const {
   std::erase_if(nodes, [this](NodeId node) { return std::ranges::count(full_, node) != 0; });
   return nodes;
@@ -114,9 +144,12 @@ std::optional<Layout> LayoutPolicy::choose_and_filter(Redundancy wanted, u64 len
   if (!least || !allows_wide_) return least;
   std::vector<NodeId> roomy = with_room(nodes);
   const Layout wide = widest_on(wanted, length, roomy);
-  if (!is_weaker(*least, wide)) return least;
-  nodes = std::move(roomy);
-  return wide;
+  Layout layout = is_weaker(*least, wide) ? wide : *least;
+  const auto data_strips = static_cast<u8>((length + kMaxStripBytes - 1) / kMaxStripBytes);
+  if (layout.data_shards < data_strips && data_strips + layout.parity_shards <= std::ssize(nodes))
+    layout.data_shards = data_strips;
+  if (is_weaker(*least, wide) && roomy.size() >= shards_of(layout)) nodes = std::move(roomy);
+  return layout;
 }
 
 std::optional<Layout> LayoutPolicy::choose(Redundancy wanted, u64 length,

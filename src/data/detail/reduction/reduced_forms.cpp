@@ -5,7 +5,9 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "cluster/ask_shards.h"
+#include "codec/block_hashes.h"
 #include "codec/chunk_frame.h"
+#include "codec/piece_proof.h"
 #include "data/detail/reduction/reducer.h"
 #include "runtime/compute.h"
 
@@ -70,6 +72,20 @@ bool is_worth_a_base(const Buffer& delta, u64 alone) {
   return !delta.empty() && delta.size() + alone / kWorthABase <= alone;
 }
 
+// The form is followed by its proof.
+Buffer form_in_pieces(const ReductionBatch& batch, const ReductionBatch::Chunk& chunk) {
+  const codec::ChunkCodecOptions options{kHarder, batch.encrypt};
+  const Buffer room = Buffer::allocate(codec::raw_stored_length(options, chunk.plain.size()));
+  codec::PieceProof proof;
+  const Buffer form =
+      if_good(batch, chunk,
+              codec::seal_chunk_into(options, batch.key, chunk.hash, chunk.plain, room, &proof.pieces), {});
+  if (form.empty() || proof.pieces.ends.empty() || !batch.proves_pieces) return form;
+  proof.hashes = codec::merge_blocks(batch.key.domain, codec::hash_blocks(batch.key.domain, chunk.plain),
+                                     proof.pieces.piece_length);
+  return Buffer::join(std::vector{form, codec::seal_piece_proof(batch.key, chunk.hash, form, proof)});
+}
+
 // `beside`: the chunk's neighbour, if it has one.
 void make_form(const ReductionBatch& batch, ReductionBatch::Chunk& chunk,
                const ReductionBatch::Chunk* beside) {
@@ -80,7 +96,9 @@ void make_form(const ReductionBatch& batch, ReductionBatch::Chunk& chunk,
     return;
   }
   const bool noise = looks_like_noise(chunk);
-  if (!noise)
+  if (!noise && chunk.is_large())
+    chunk.stored = form_in_pieces(batch, chunk);
+  else if (!noise)
     chunk.stored = if_good(
         batch, chunk,
         codec::seal_chunk({kHarder, batch.encrypt, false}, batch.key, chunk.hash, chunk.plain.span()), {});

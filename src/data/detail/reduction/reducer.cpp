@@ -132,6 +132,7 @@ Task<Result<void>> Reducer::reduce(BatchPtr batch, KeptAs kept) {
 
 Task<Result<void>> Reducer::shorten(BatchPtr batch, KeptAs kept) {
   if (batch->chunks.empty()) co_return Result<void>();
+  batch->proves_pieces = background_.nodes.is_at_level(meta::kDataPathLevel);
   co_await find_bases(batch);
   co_await read_bases(batch);
   batch->plan_neighbours();

@@ -7,6 +7,7 @@
 #include <set>
 #include <vector>
 
+#include "codec/chunker.h"
 #include "codec/sketch.h"
 #include "data/chunk_io.h"
 #include "data/detail/index/records.h"
@@ -20,6 +21,7 @@ struct ReductionBatch {
   std::shared_ptr<KeyEpochs> epochs;  // null if they are not encrypted
   codec::ChunkKeys key;
   bool encrypt = true;
+  bool proves_pieces = false;  // all nodes know piece proofs
 
   struct Chunk {
     codec::ChunkHash hash;
@@ -38,6 +40,8 @@ struct ReductionBatch {
     std::optional<std::size_t> neighbour;  // the chunk next to it, whose content is tried as a base
     Buffer beside_neighbour;               // the form that builds on the neighbour, if that is much shorter
     Location to;
+    // A small read must not fetch all of it, so it stays in pieces, and never becomes a delta.
+    bool is_large() const { return chunk_length > 2 * codec::ChunkLimits().most; }
   };
   std::vector<Chunk> chunks;
   std::set<SegmentId> unread;  // segments with a chunk that could not be read now

@@ -52,6 +52,8 @@ Task<Rebuilder::Outcome> Rebuilder::put(ShardTarget target, std::vector<Buffer> 
     log::warn("data", "new shards of a segment could not be written; it will be tried again",
               {log::kv("segment", target.segment), log::kv("node", failures.front().node),
                log::kv("error", failures.front().error.to_string())});
+    const Errc why = failures.front().error.code;
+    if (why == Errc::no_space || why == Errc::too_big) outcome = Outcome::refused;
   } else {
     const auto told = co_await std::move(commit).result();
     // After a time-out, the new shards may be in the table all the same, so leave them to the sweeps of their
@@ -64,7 +66,7 @@ Task<Rebuilder::Outcome> Rebuilder::put(ShardTarget target, std::vector<Buffer> 
   std::vector<HeldShard> leftovers;
   if (outcome == Outcome::done) {
     leftovers = std::move(old);
-  } else if (outcome == Outcome::overtaken) {
+  } else if (outcome != Outcome::failed) {
     CFS_PROBE(data_repair_overtaken, "a segment was changed while new shards of it were written");
     list_shards(target, leftovers);
     if (failures.empty()) leftovers = co_await not_in_table(target.segment, std::move(leftovers));
@@ -88,9 +90,8 @@ Task<Result<std::vector<Buffer>>> Rebuilder::read_all(SegmentPtr record, ShardMa
   const Result<void> checked =
       co_await check_segment_content(background_.env, content, record->length).result();
   if (checked) co_return content;
-  for (const ShardMask without :
-       suspects_of(static_cast<unsigned>(record->nodes.size()), record->layout.parity_shards)) {
-    co_await background_.throttle.pay(record->length);  // 16+3 has over a thousand suspects
+  for (const ShardMask without : suspects_of(*record, {0, record->length})) {
+    co_await background_.throttle.pay(record->length);
     Result<std::vector<Buffer>> other = co_await read_checked(record, without).result();
     if (other) co_return other;
   }

@@ -13,7 +13,7 @@ class Rebuilder {
   explicit Rebuilder(Background& background) : background_(background) {}
   // overtaken: a node did not take its shard, or the segment was changed meanwhile. It is worth to look again
   // at once.
-  enum class Outcome : u8 { done, overtaken, failed };
+  enum class Outcome : u8 { done, overtaken, failed, refused };  // refused: a node cannot take its strip
 
   // Writes all shards anew in any layout, one to each of `nodes`. `lies`: copies whose checksums match
   // although their bytes are wrong.

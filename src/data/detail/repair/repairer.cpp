@@ -68,7 +68,9 @@ class Repairer::Policy {
       : background_(background),
         writable_(background.nodes.writable()),
         racks_(background.nodes.racks()),
-        layouts_(background.nodes.layouts()) {}
+        layouts_(background.nodes.layouts()),
+        is_short_of_room_(background.any_node_fuller_than(kPlannedFill) &&
+                          !CFS_MUTANT(data_narrows_without_room)) {}
 
   // The strips on nodes that cannot be counted on.
   ShardMask failed(const std::vector<NodeId>& holders) const {
@@ -103,6 +105,14 @@ class Repairer::Policy {
                     is_badly_spread(holders) || std::ranges::any_of(holders, drains));
   }
   std::optional<std::vector<NodeId>> new_holders(const Job& job) const;
+  // A narrower stripe takes more space. Unless it restores redundancy, it must not fill the cluster.
+  bool must_wait_for_room(const Job& job, Layout to) const {
+    const Layout from = job.record.layout;
+    const std::optional<Layout> best = least(job.wanted);
+    return is_short_of_room_ && is_wide(job.record.nodes.size()) && job.missing == 0 && best &&
+           !is_weaker(from, *best) &&
+           to.parity_shards * from.data_shards > from.parity_shards * to.data_shards;
+  }
 
  private:
   // True if fewer strips could share a rack, on the nodes that take data now. Once laid out anew, the segment
@@ -114,9 +124,11 @@ class Repairer::Policy {
     if (best == 0) best = best_spread(holders.size());
     return most > best;
   }
+  bool is_wide(std::size_t width) const {
+    return layouts_.allows_wide() && width > shards_of(policy_layout(writable_.size()));
+  }
   std::size_t best_spread(std::size_t width) const {
-    const bool is_wide = layouts_.allows_wide() && width > shards_of(policy_layout(writable_.size()));
-    const std::vector<NodeId> nodes = is_wide ? layouts_.with_room(writable_) : writable_;
+    const std::vector<NodeId> nodes = is_wide(width) ? layouts_.with_room(writable_) : writable_;
     if (nodes.size() < width) return width;
     return cluster::most_in_a_rack(cluster::spread_over_racks(nodes, width, racks_), racks_);
   }
@@ -130,30 +142,42 @@ class Repairer::Policy {
   const std::vector<NodeId> writable_;
   const cluster::Racks racks_;
   const LayoutPolicy layouts_;
+  const bool is_short_of_room_;
   mutable std::map<std::size_t, std::size_t> best_spread_;  // by width
   mutable std::map<std::pair<Redundancy, Layout>, bool> too_wide_;
 };
 
-// Chooses the holders of the missing strips, by their places, in case only these are made: the node that lost
-// the strip if it is there, else another. Nothing if that would not give the segment all that it should have.
+// Chooses the holders of the missing strips, and of those of a wide stripe that a drain moves, by their
+// places, in case only these are made: the node that lost the strip if it is there, else another. Nothing if
+// that would not give the segment all that it should have.
 std::optional<std::vector<NodeId>> Repairer::Policy::new_holders(const Job& job) const {
   const std::optional<Layout> best = least(job.wanted);
-  if (job.missing == 0 || job.lies != 0 || (best && is_weaker(job.record.layout, *best))) return std::nullopt;
   std::vector<NodeId> holders = job.record.nodes;
+  ShardMask moved = job.missing;
+  for (std::size_t i = 0; is_wide(holders.size()) && i < holders.size(); ++i)
+    if (background_.watch.drains(holders[i])) moved |= ShardMask{1} << i;
+  if (moved == 0 || job.lies != 0 || (best && is_weaker(job.record.layout, *best))) return std::nullopt;
   std::vector<NodeId> kept;
   std::vector<NodeId*> homeless;
   for (std::size_t i = 0; i < holders.size(); ++i)
-    if ((job.missing >> i & 1) != 0 && !std::ranges::binary_search(writable_, holders[i]))
+    if ((moved >> i & 1) != 0 && !std::ranges::binary_search(writable_, holders[i]))
       homeless.push_back(&holders[i]);
     else
       kept.push_back(holders[i]);
-  const std::vector<NodeId> chosen =
-      choose_replacements(job.record.id, kept, writable_, homeless.size(), background_.nodes.sizes(), racks_);
+  const auto choose = [&](const std::vector<NodeId>& among) {
+    return choose_replacements(job.record.id, kept, among, homeless.size(), background_.nodes.sizes(),
+                               racks_);
+  };
+  // When the rest of a rack is full, a wide stripe gets its redundancy back in another.
+  std::vector<NodeId> chosen = choose(is_wide(holders.size()) && !CFS_MUTANT(data_rebuilds_on_full_node)
+                                          ? layouts_.with_room(writable_)
+                                          : writable_);
+  if (chosen.size() < homeless.size()) chosen = choose(writable_);
   if (chosen.size() < homeless.size()) return std::nullopt;
   for (std::size_t i = 0; i < homeless.size(); ++i) *homeless[i] = chosen[i];
-  if (is_badly_spread(holders)) return std::nullopt;
+  if (is_badly_spread(holders) && !(is_short_of_room_ && is_wide(holders.size()))) return std::nullopt;
   for (std::size_t i = 0; i < holders.size(); ++i)
-    if ((job.missing >> i & 1) == 0) holders[i] = {};
+    if ((moved >> i & 1) == 0) holders[i] = {};
   return holders;
 }
 
@@ -378,7 +402,7 @@ Task<bool> Repairer::repair(LedShard& led, Job job, Replacement* replacement) {
     co_await replacement->acquire(permits_for(record));
     std::optional<Stripe> stripe =
         nodes.layouts().place(record.id, job.wanted, record.length, nodes.writable());
-    if (!stripe) co_return false;
+    if (!stripe || Policy(background_).must_wait_for_room(job, stripe->layout)) co_return false;
     outcome = co_await rebuilder_.lay_out(record, job.lies, stripe->layout, std::move(stripe->nodes));
   }
   if (outcome == Outcome::done) {
@@ -386,7 +410,7 @@ Task<bool> Repairer::repair(LedShard& led, Job job, Replacement* replacement) {
     if (!replaced_some || (led.losses.lost(record) & ~job.missing) == 0) led.losses.forget(record.id);
     led.rate.add(record.length);
   }
-  co_return outcome != Outcome::failed;
+  co_return outcome == Outcome::done || outcome == Outcome::overtaken;
 }
 
 }  // namespace claudefs::data

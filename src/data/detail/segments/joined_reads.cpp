@@ -51,7 +51,7 @@ Task<Result<Buffer>> JoinedReads::read(NodeId holder, ShardRead read, bool encry
     call->read.length = read.offset + read.length - call->read.offset;
     in_reply = read.offset - call->read.offset;
   } else if (may_join && std::max(read.length, call->read.length) <= kMaxSecondRange && read.length != 0 &&
-             nodes_.is_at_data_path_level()) {
+             nodes_.is_at_level(meta::kDataPathLevel)) {
     CFS_PROBE(data_read_of_two_ranges, "two small reads of a strip share a call");
     call->read.second_offset = read.offset;
     call->read.second_length = read.length;
@@ -76,7 +76,7 @@ Task<void> JoinedReads::send(std::shared_ptr<Call> call, bool encrypted, runtime
   unsent_.erase(call->read.key);
   if (!batches_) batches_.emplace(nodes_, scope_.executor());
   Task<Result<Buffer>> read =
-      batches_->accepts(call->holder, call->read)
+      batches_->accepts(call->read)
           ? batches_->read(call->holder, call->read, encrypted, max_delay)
           : read_from_holder(&nodes_, call->holder, call->read, encrypted, kReadTimeout);
   call->bytes = co_await std::move(read).result();

@@ -68,10 +68,9 @@ runtime::Task<void> Nodes::refresh() {
   (void)co_await router_.refresh().result();
 }
 
-bool Nodes::is_at_data_path_level() {
-  if (!is_at_data_path_level_)
-    is_at_data_path_level_ = cluster::formats_of(map()).level >= meta::kDataPathLevel;
-  return is_at_data_path_level_;
+bool Nodes::is_at_level(u32 level) {
+  if (level_ < level) level_ = cluster::formats_of(map()).level;
+  return level_ >= level;
 }
 
 u32 Nodes::segment_bytes(Redundancy wanted) {

@@ -8,6 +8,7 @@
 
 #include "cluster/shard_call.h"
 #include "data/layouts.h"
+#include "meta/levels.h"
 #include "net/transfer.h"
 #include "runtime/env.h"
 #include "runtime/scope.h"
@@ -49,7 +50,7 @@ class Nodes {
   std::vector<NodeId> up() const;               // as the map says
   std::map<NodeId, u64> sizes() const;          // how many bytes of shards each may hold
   const cluster::ClusterMap& map() const { return router_.map(); }
-  bool is_at_data_path_level();  // cheap enough for each read
+  bool is_at_level(u32 level);  // cheap enough for each read
   LayoutPolicy layouts() const { return LayoutPolicy(map()); }
   u32 segment_bytes(Redundancy wanted);  // that of layouts(), cached for a second
   cluster::Racks racks() const { return router_.map().racks_of_nodes(); }
@@ -83,7 +84,7 @@ class Nodes {
   cluster::Router& router_;
   SessionId writer_;
   AvoidedUntil avoided_, avoided_for_store_;
-  bool is_at_data_path_level_ = false;  // a level never falls
+  u32 level_ = 1;  // it never falls
   runtime::Instant refreshed_{INT64_MIN / 2};
   struct SegmentBytes {
     u32 bytes = 0;

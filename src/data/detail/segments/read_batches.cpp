@@ -13,7 +13,6 @@ constexpr u64 kMaxBatchedRead = 96_KiB;  // the holder copies it
 constexpr std::size_t kDeepQueue = 4;
 // A batch leaves when it has one read for so many in flight. The node is thus never without work.
 constexpr std::size_t kInFlightPerBatched = 2;
-constexpr runtime::Duration kStaysOlder = std::chrono::minutes(1);
 
 struct ReadBatches::Batch {
   explicit Batch(runtime::Executor& executor) : ready(executor), answered(executor) {}
@@ -31,10 +30,9 @@ void ReadBatches::Line::release_if_ready() const {
     open->ready.set();
 }
 
-bool ReadBatches::accepts(NodeId holder, const ShardRead& read) {
+bool ReadBatches::accepts(const ShardRead& read) {
   if (!read.skip_checksums || (!read.may_be_trimmed() && read.total_length() > kMaxBatchedRead)) return false;
-  const auto older = older_until_.find(holder);
-  return nodes_.is_at_data_path_level() && (older == older_until_.end() || executor_.now() >= older->second);
+  return nodes_.is_at_level(meta::kNodeScaleLevel);
 }
 
 Task<Result<Buffer>> ReadBatches::read(NodeId holder, ShardRead read, bool encrypted,
@@ -68,17 +66,10 @@ Task<void> ReadBatches::send(NodeId holder, bool encrypted, BatchPtr batch) {
     co_return;
   }
   Result<std::vector<Result<Buffer>>> results = co_await call(holder, encrypted, batch).result();
-  if (results) {
+  if (results)
     batch->results = std::move(*results);
-  } else if (results.error().code != Errc::unsupported) {
+  else
     batch->results.assign(batch->reads.size(), fail(results.error()));
-  } else {
-    older_until_[holder] = executor_.now() + kStaysOlder;
-    std::vector<Task<Result<Buffer>>> reads;
-    for (const ShardRead& read : batch->reads)
-      reads.push_back(read_from_holder(&nodes_, holder, read, encrypted, kReadTimeout));
-    batch->results = co_await runtime::join_all(executor_, std::move(reads));
-  }
 }
 
 Task<Result<std::vector<Result<Buffer>>>> ReadBatches::call(NodeId holder, bool encrypted, BatchPtr batch) {

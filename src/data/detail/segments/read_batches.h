@@ -12,7 +12,7 @@ namespace claudefs::data {
 class ReadBatches {
  public:
   ReadBatches(Nodes& nodes, runtime::Executor& executor) : nodes_(nodes), executor_(executor) {}
-  bool accepts(NodeId holder, const ShardRead& read);
+  bool accepts(const ShardRead& read);
   // As read_from_holder(). While many reads of that node are in flight, it waits up to `max_delay` for
   // others. The first read of a batch sends it, so all callers must be in one scope.
   runtime::Task<Result<Buffer>> read(NodeId holder, ShardRead read, bool encrypted,
@@ -31,8 +31,7 @@ class ReadBatches {
 
   Nodes& nodes_;
   runtime::Executor& executor_;
-  std::map<std::pair<NodeId, bool>, Line> lines_;   // by holder and `encrypted`
-  std::map<NodeId, runtime::Instant> older_until_;  // nodes that do not know the method
+  std::map<std::pair<NodeId, bool>, Line> lines_;  // by holder and `encrypted`
 };
 
 }  // namespace claudefs::data

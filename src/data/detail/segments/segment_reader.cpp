@@ -43,6 +43,24 @@ std::vector<ShardMask> suspects_of(unsigned places, unsigned count_max) {
   return out;
 }
 
+std::vector<ShardMask> suspects_of(const SegmentRecord& record, SegmentRange range) {
+  constexpr std::size_t kMaxSuspects = 400;
+  if (record.state != SegmentState::sealed) {
+    const auto journals = static_cast<unsigned>(record.journals.size());
+    return suspects_of(journals, std::max(journals, 1u) - 1);
+  }
+  std::vector<ShardMask> out =
+      suspects_of(static_cast<unsigned>(record.nodes.size()), record.layout.parity_shards);
+  if (out.size() <= kMaxSuspects) return out;
+  const u64 strip = codec::StripeLayout::shard_length(record.layout.data_shards, record.length);
+  ShardMask of_range = 0;
+  for (u64 i = range.offset / strip; i * strip < u64{range.offset} + range.length; ++i)
+    of_range |= ShardMask{1} << i;
+  std::erase_if(out, [of_range](ShardMask mask) { return (mask & of_range) == 0; });
+  if (out.size() > kMaxSuspects) std::erase_if(out, [](ShardMask mask) { return std::popcount(mask) > 2; });
+  return out;
+}
+
 // Indices into `nodes`: first the nodes that answer, then the others.
 std::vector<unsigned> SegmentReader::usable_first(const std::vector<NodeId>& nodes) const {
   std::vector<unsigned> order, others;

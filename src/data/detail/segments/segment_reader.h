@@ -101,5 +101,8 @@ class SegmentReader {
 // The masks of one to `count_max` of `places` shards, those with fewer first: each is a guess at which bytes
 // are wrong.
 std::vector<ShardMask> suspects_of(unsigned places, unsigned count_max);
+// Those for wrong bytes in this range. A wide stripe has over a thousand sets, so it gets only those that
+// include a strip of the range; and no more than pairs if the range spans many.
+std::vector<ShardMask> suspects_of(const SegmentRecord& record, SegmentRange range);
 
 }  // namespace claudefs::data

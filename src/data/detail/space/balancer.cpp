@@ -56,9 +56,16 @@ BalancePlan Balancer::plan() const {
     if (up && node.stats.disk_fault.empty())
       rooms.push_back({node.id, node.stats.shard_bytes, node.stats.shard_bytes_max});
   }
-  const std::optional<Layout> layout =
-      background_.nodes.layouts().choose({}, kSegmentMax, background_.nodes.writable_by_map());
+  std::optional<Layout> layout = widest_layout(rooms.size(), background_.nodes.total());
   if (!layout) return {};
+  // In a fuller cluster, the plan for wide stripes could overfill the small nodes.
+  u64 used = 0, size = 0;
+  for (const NodeRoom& room : rooms) {
+    used += room.used;
+    size += room.size;
+  }
+  const Layout wide = background_.nodes.layouts().target();
+  if (shards_of(wide) <= rooms.size() && used <= size / 100 * kPlannedFill) layout = std::max(*layout, wide);
   limit_by_racks(rooms, shards_of(*layout), background_.nodes.racks());
   return plan_balance(rooms, shards_of(*layout), tolerance_);
 }

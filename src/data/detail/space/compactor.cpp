@@ -227,10 +227,9 @@ Buffer chunk_and_proof(const Buffer& bytes, u32 length) {
 // compact().
 Task<Result<void>> Compactor::read_chunks(Moving& moving, SegmentPtr record) {
   std::vector<Moving::Chunk>& chunks = moving.chunks.at(record->id);
-  std::vector<ShardMask> tries =
-      suspects_of(static_cast<unsigned>(record->nodes.size()), record->layout.parity_shards);
-  tries.insert(tries.begin(), 0);
   for (const StoredRun& run : runs_of(chunks, record->length)) {
+    std::vector<ShardMask> tries = suspects_of(*record, run.range);
+    tries.insert(tries.begin(), 0);
     Result<Buffer> bytes = fail(Errc::corrupt, "a live chunk does not check in any copy");
     for (const ShardMask without : tries) {
       Result<Buffer> got = co_await background_.reader.read(record, run.range, without).result();

@@ -13,7 +13,7 @@ using runtime::Task;
 constexpr u32 kWholeFrom = 512_KiB;  // of one read
 constexpr u32 kWarmFrom = 2;         // a segment that was fetched so often is to come back to flash
 constexpr int kVerifyAttempts = 3;
-constexpr u64 kSegmentsAhead = 6;
+constexpr u64 kSegmentsAhead = 6, kBytesAhead = 30_MiB;
 constexpr runtime::Duration kReadsFollow = 30s;   // two reads of a segment within that time: take all of it
 constexpr runtime::Duration kReadTogether = 10s;  // who reads the same within that time
 
@@ -74,7 +74,8 @@ Task<Result<Buffer>> StoredReader::read_once(StoredRead range) {
   const StoredPlace place = co_await find(range.segment);
   if (end > place.length || range.length == 0)
     co_return fail(Errc::out_of_range, fmt::format("segment {} has {} bytes", range.segment, place.length));
-  const bool wants_more = again || in_order || range.length >= std::min(kWholeFrom, place.length);
+  const bool wants_more =
+      again || in_order || range.length >= std::min(std::max(kWholeFrom, place.length / 4), place.length);
   if (wants_more || segments_.has_or_awaits(range.segment)) {
     const Buffer whole = co_await read_segment(range.segment, place);
     co_return whole.slice(range.offset, range.length);
@@ -89,8 +90,9 @@ Task<Result<Buffer>> StoredReader::read_once(StoredRead range) {
 // before the last of them is used up. The next group of segments is another node's.
 void StoredReader::read_ahead(SegmentId segment) {
   const u64 left = kSegmentsTogether - 1 - segment.value % kSegmentsTogether;
-  if (segments_.has_or_awaits(SegmentId{segment.value + std::min(left, kSegmentsAhead / 2)})) return;
-  segments_.expect(SegmentId{segment.value + 1}, static_cast<u32>(std::min(left, kSegmentsAhead)));
+  const u64 ahead = std::min(kSegmentsAhead, kBytesAhead / segments_.usual_length());
+  if (segments_.has_or_awaits(SegmentId{segment.value + std::min(left, ahead / 2)})) return;
+  segments_.expect(SegmentId{segment.value + 1}, static_cast<u32>(std::min(left, ahead)));
 }
 
 Task<Result<Buffer>> StoredReader::read_segment(SegmentId segment, StoredPlace place) {

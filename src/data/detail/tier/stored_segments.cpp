@@ -27,9 +27,11 @@ Task<Result<Buffer>> StoredSegments::read(SegmentId segment) {
   co_return fail(Errc::corrupt, fmt::format("the object store has wrong bytes for segment {}", segment));
 }
 
+u64 StoredSegments::usual_length() const { return std::max<u64>(longest_lately_, kSmallSegmentMax); }
+
 void StoredSegments::expect(SegmentId first, u32 count) {
   for (u32 at = 0; at < count; ++at) {
-    const u64 room = memory_ / std::max<u64>(longest_lately_, kSmallSegmentMax);
+    const u64 room = memory_ / usual_length();
     const u64 most = std::min<u64>(count - at, room - std::min<u64>(room, awaited_.size()));
     u32 wanted = 0;
     while (wanted < most && !has_or_awaits(behind(first, at + wanted))) ++wanted;

@@ -35,6 +35,7 @@ class StoredSegments {
   void expect(SegmentId first, u32 count);
   void forget() { known_.clear(); }
   void forget(SegmentId segment) { known_.erase(segment); }
+  u64 usual_length() const;  // of the segments that have come lately, rounded up
 
  private:
   struct Awaited {
