@@ -68,7 +68,7 @@ TEST(Layouts, NarrowAsNodesFail) {
   for (const auto& [living, layout] : {std::pair<std::size_t, std::string>{19, "16+3"},
                                        {18, "8+3"},
                                        {10, "4+2"},
-                                       {5, "2+1"},
+                                       {5, "4+1"},  // 2+1 would have too long strips
                                        {2, "1+1"},
                                        {1, "none"}}) {
     std::vector<NodeId> nodes = map.up();

@@ -87,11 +87,18 @@ struct Rig : FileRig {
     const auto total = static_cast<u16>(map.nodes.size() - map.draining.size());
     return call({}, data::StorageSummary{.up = map.up(), .nodes_total = total}).value();
   }
-  // The metadata survives only two failures, so these spare its replicas.
+  // Metadata and short segments survive only two failures, so these spare them a third.
   void crash_holders(const data::SegmentRecord& segment, std::size_t count) {
     const std::vector<NodeId> voters = leader().node->raft().status({}).voters;
+    const std::vector<data::SegmentRecord> all = segments();
+    std::set<NodeId> crashed;
     for (const NodeId node : segment.nodes) {
-      if (count == 0 || std::ranges::count(voters, node) != 0) continue;
+      const auto would_lose = [&](const data::SegmentRecord& other) {
+        return std::ranges::count_if(other.nodes, [&](NodeId its) { return its == node || crashed.contains(its); }) >
+               other.layout.parity_shards;
+      };
+      if (count == 0 || std::ranges::count(voters, node) != 0 || std::ranges::any_of(all, would_lose)) continue;
+      crashed.insert(node);
       cluster.crash_server(*cluster.servers()[node.value - 1]);
       --count;
     }
@@ -100,7 +107,7 @@ struct Rig : FileRig {
 };
 
 TEST(WideStripes, a_stream_at_16_2_takes_little_space_and_few_calls) {
-  constexpr u64 kMiB = 64;
+  constexpr u64 kMiB = 192;
   Rig rig(18);
   ASSERT_TRUE(rig.call({}, meta::SetRedundancy{meta::kDefaultVolumeName, {16, 2}}));
   rig.world.run_for(2s);
@@ -216,7 +223,7 @@ TEST(WideStripes, a_shrunk_cluster_narrows_and_a_long_segment_gains_parity) {
   rig.world.run_for(2s);
   rig.stream("copy", content);
   rig.world.run_for(30s);
-  EXPECT_EQ(rig.layouts(12_MiB), Layouts{"4+3"});
+  EXPECT_EQ(rig.layouts(5_MiB), Layouts{"2+3"}) << "one strip would be too long";
   EXPECT_TRUE(rig.streams_back("file", content));
 }
 
@@ -236,7 +243,7 @@ TEST(WideStripes, a_drain_keeps_the_stripes_that_still_fit) {
 TEST(WideStripes, a_rebuild_uses_other_racks_when_its_own_is_full) {
   Rig rig(15, {.racks = 5, .server_bytes = 64_MiB});
   rig.fill_to(72);
-  ASSERT_EQ(rig.layouts(), Layouts{"8+2"});
+  ASSERT_TRUE(rig.layouts().contains("8+2"));
   rig.crash_holders(rig.segments().front(), 1);
   rig.world.run_for(4min);
   EXPECT_EQ(rig.summary().degraded + rig.summary().at_risk, 0u);
