@@ -94,10 +94,12 @@ struct Rig : FileRig {
     std::set<NodeId> crashed;
     for (const NodeId node : segment.nodes) {
       const auto would_lose = [&](const data::SegmentRecord& other) {
-        return std::ranges::count_if(other.nodes, [&](NodeId its) { return its == node || crashed.contains(its); }) >
-               other.layout.parity_shards;
+        return std::ranges::count_if(other.nodes, [&](NodeId its) {
+                 return its == node || crashed.contains(its);
+               }) > other.layout.parity_shards;
       };
-      if (count == 0 || std::ranges::count(voters, node) != 0 || std::ranges::any_of(all, would_lose)) continue;
+      if (count == 0 || std::ranges::count(voters, node) != 0 || std::ranges::any_of(all, would_lose))
+        continue;
       crashed.insert(node);
       cluster.crash_server(*cluster.servers()[node.value - 1]);
       --count;
