@@ -3,6 +3,7 @@ import report
 
 NODES, CORES, DRIVES, NODE_BYTES, FULL = 12, 64, 24, 300e12, 0.9
 DATA_STRIPS = 4
+WIDE_NODES, REPLICAS, MOUNTS, MODEL_BYTES, CHECKPOINT_BYTES = 100, 5, 2000, 140e9, 10e12
 # Assumed: bytes a second, and what mounts may take of a node.
 LINK_RATE, DRIVE_RATE, TABLE_CHECK_RATE = 50e9, 3e9, 1e9
 MOUNTS_SHARE_OF_REACTOR, MOUNTS_MEMORY = 0.5, 32 << 30
@@ -53,6 +54,26 @@ def table(counts: dict[str, float]) -> str:
         row("seconds until a restarted node is healthy", "60", restart_seconds(counts), is_time=True),
         row("hours to rebuild a node, idle", "2", rebuild_hours(counts, IDLE_REPAIR_RATE), is_time=True),
         row("the same beside clients", "2", rebuild_hours(counts, BUSY_REPAIR_RATE), is_time=True)])
+
+
+def large_files(counts: dict[str, float]) -> str:
+    """For a cluster of 100 such nodes."""
+    stored = counts["bytes stored per byte, 16+2"] * 19 / 18
+    tebibytes_per_node = NODE_BYTES * FULL / stored / 2**40
+    links = WIDE_NODES * LINK_RATE
+    model, checkpoint = MOUNTS * MODEL_BYTES, CHECKPOINT_BYTES
+    load = {"the file's reactor": model / 2**30 * counts["ms of a reactor per GiB for that reader"] / 1000,
+            "links": model / links}
+    write = {"the nodes": checkpoint * stored / 1e9 / WIDE_NODES / min(store_rates(counts).values())}
+    shared = {"the file's reactor": checkpoint / 2**30 * counts["ms of a reactor per GiB committed"] / 1000}
+    rows = [["% of the flash that is usable at 16+3", "", report.number(100 / stored), "parity", ""]]
+    for policy in ("by default", "dedupe=off"):
+        gigabytes = counts[f"GB of metadata per TiB of large files, {policy}"] * tebibytes_per_node * REPLICAS
+        rows.append([f"GB of metadata on a node, {policy}", "", report.number(gigabytes), "rows of chunks", ""])
+    return report.table(["", "aim", "projected", "limited by", "then by"], [
+        *rows, row("seconds for 2,000 mounts to load one file of 140 GB", "60", load, is_time=True),
+        row("seconds to write a checkpoint of 10 TB, a file for each mount", "", write, is_time=True),
+        row("the same in one shared file", "200", write | shared, is_time=True)])
 
 
 def ceilings(counts: dict[str, float]) -> str:

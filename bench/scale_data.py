@@ -6,10 +6,9 @@ import random
 import subprocess
 import tarfile
 import time
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from scale_cluster import MIB, Cluster, Counts, write_noise
+from scale_cluster import MIB, Cluster, Counts, difference, write_noise
 from scale_nodes import ROWS, Figures
 
 RPCS = "mount rpc_calls_total"
@@ -23,8 +22,8 @@ def read_all(path: str) -> None:
             pass
 
 
-def busiest_reactor_seconds(used: Counts, of: str) -> float:
-    return max(value for name, value in used.items() if name.startswith(f"{of}reactor_busy_seconds_total"))
+def busiest_reactor_seconds(used: Counts) -> float:
+    return max(value for name, value in used.items() if name.startswith("reactor_busy_seconds_total"))
 
 
 def stripes(work: str) -> Figures:
@@ -64,8 +63,8 @@ def metadata(work: str) -> Figures:
 
 
 def shared_file(work: str) -> Figures:
-    """A file of 4 GiB that repeats 16 MiB, so that it takes no space. Only the shard's reactor counts."""
-    cluster, gibibytes = Cluster(work, nodes=1, reactors=8, shards=16), 4
+    """A file of 16 GiB that repeats 16 MiB, so that it takes no space. The idle rate is subtracted."""
+    cluster, gibibytes = Cluster(work, nodes=1, reactors=8, shards=16), 16
     job = cluster.mount()
     write_noise(f"{job}/unit", 16)
     with cluster.meter() as commits, open(f"{job}/unit", "rb") as unit, open(f"{job}/model", "wb") as model:
@@ -76,12 +75,14 @@ def shared_file(work: str) -> Figures:
     for _ in range(2):
         job = cluster.remount()
         with cluster.meter() as read:
-            subprocess.run(["dd", f"if={job}/model", "of=/dev/null", "bs=1M", "iflag=direct", "status=none"], check=True)
+            subprocess.run(["dd", f"if={job}/model", "of=/dev/null", "bs=1M", "iflag=direct", "status=none"],
+                           check=True)
     with cluster.meter() as idle:
         time.sleep(read["seconds"])
-    return {"ms of a reactor per GiB committed": 1000 * busiest_reactor_seconds(commits, "") / gibibytes,
-            "rows read per GiB by a file's second reader": (read[ROWS] - idle[ROWS]) / gibibytes,
-            "ms of a reactor per GiB for that reader": 1000 * busiest_reactor_seconds(read, "") / gibibytes}
+    read = difference(read, idle)
+    return {"ms of a reactor per GiB committed": 1000 * busiest_reactor_seconds(commits) / gibibytes,
+            "rows read per GiB by a file's second reader": read[ROWS] / gibibytes,
+            "ms of a reactor per GiB for that reader": 1000 * busiest_reactor_seconds(read) / gibibytes}
 
 
 def small_reads(work: str) -> Figures:
@@ -112,20 +113,6 @@ def small_reads(work: str) -> Figures:
             "bytes fetched per byte, 47,008-byte strided records":
                 strided["loopback bytes"] / (len(offsets) * RECORD),
             "RPCs per 4 KiB read at depth 64": deep[RPCS] / reads}
-
-
-def loader(work: str) -> Figures:
-    """16 threads read a tenth of 4,000 files of 110 KiB, through a new mount of 16 reactors."""
-    cluster, names = Cluster(work, nodes=3), [f"{number % 8}/{number}" for number in range(4000)]
-    job = cluster.mount()
-    for name in names:
-        Path(job, name).parent.mkdir(exist_ok=True)
-        Path(job, name).write_bytes(os.urandom(110 << 10))
-    job = cluster.remount("--reactors", "16")
-    with cluster.meter() as used, ThreadPoolExecutor(16) as pool:
-        list(pool.map(read_all, (f"{job}/{name}" for name in random.Random(1).sample(names, len(names) // 10))))
-    busy = sum(value for name, value in used.items() if name.startswith("mount reactor_busy_seconds_total"))
-    return {"busiest reactor's share of a mount, cold small files": busiest_reactor_seconds(used, "mount ") / busy}
 
 
 def write_archive(path: str, samples: list[int]) -> None:
