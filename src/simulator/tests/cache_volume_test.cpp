@@ -168,7 +168,7 @@ TEST(CacheVolume, a_lost_value_is_a_miss_and_can_be_stored_again) {
   EXPECT_FALSE(rig.call({}, meta::SetRedundancy{"default", {2, 0}}));
   ASSERT_TRUE(rig.call({}, meta::SetRedundancy{"kv", {3, 0}}));
   rig.set(64_MiB, 0);
-  rig.value_bytes = 1500_KiB;
+  rig.value_bytes = 2800_KiB;  // a segment, so that each value is on all servers
   ASSERT_EQ(rig.put(keys(0, 2)), 2u);
   Server& lost = *rig.cluster.servers().back();
   rig.cluster.crash_server(lost);

@@ -260,7 +260,7 @@ TEST(WideStripes, new_racks_narrow_stripes_only_while_there_is_room) {
   }
   rig.world.run_for(3min);
   EXPECT_EQ(rig.layouts(), (Layouts{"4+2", "8+2"}));
-  EXPECT_LT(rig.percent_full(), 95u);
+  EXPECT_LE(rig.percent_full(), data::kPlannedFill + 1);
 }
 
 TEST(WideStripes, compaction_keeps_them_wide) {
