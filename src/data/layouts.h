@@ -52,7 +52,7 @@ class LayoutPolicy {
   std::optional<Layout> choose(Redundancy wanted, u64 length, std::vector<NodeId> candidates) const;
   std::optional<Stripe> place(SegmentId segment, Redundancy wanted, u64 length,
                               std::vector<NodeId> candidates) const;
-  std::vector<NodeId> with_room(std::vector<NodeId> nodes) const;  // wide stripes use only these
+  std::vector<NodeId> with_room(std::vector<NodeId> nodes) const;  // stripes use these, if they are enough
   // True if `auto` chose this layout, and with the present nodes it cannot survive a rack though 4+2 would.
   bool is_too_wide_for_racks(Redundancy wanted, Layout layout) const;
 

@@ -122,6 +122,7 @@
 {"data_backup_skips_deleted", "data: a backup lacks content that is deleted after it"},
 {"data_balance_crowds_racks", "data: balancing brings shards of a segment together in one rack"},
 {"data_balance_doubles_up", "data: balancing gives a node two shards of a segment"},
+{"data_balance_overfills", "data: balancing for wide stripes fills the rest of a failed node's rack"},
 {"data_base_becomes_delta", "data: a chunk that others build on becomes a delta itself"},
 {"data_base_left_weaker", "data: what a chunk builds on lies weaker than the chunk"},
 {"data_base_not_counted", "data: a delta takes no reference to its base"},

@@ -55,13 +55,12 @@ struct Rig : FileRig {
     for (const auto& server : cluster.servers()) sum += server->node->shards().used_bytes();
     return sum;
   }
-  u64 percent_full() {
-    return 100 * raw_bytes() /
-           (cluster.servers().size() * leader().node->membership().map().nodes[0].stats.shard_bytes_max);
-  }
+  u64 node_bytes() { return leader().node->membership().map().nodes[leader().number].stats.shard_bytes_max; }
+  u64 percent_full() { return 100 * raw_bytes() / cluster.servers().size() / node_bytes(); }
   void fill_to(u64 percent) {
     for (int file = 0; percent_full() < percent && !::testing::Test::HasFailure(); ++file) {
       stream(std::to_string(file), noise_for(std::to_string(file), 7_MiB));
+      write(fmt::format("{} short", file), noise_for(fmt::format("{} short", file), 1_MiB));
       world.run_for(200ms);
     }
   }
@@ -249,6 +248,39 @@ TEST(WideStripes, a_rebuild_uses_other_racks_when_its_own_is_full) {
   rig.crash_holders(rig.segments().front(), 1);
   rig.world.run_for(4min);
   EXPECT_EQ(rig.summary().degraded + rig.summary().at_risk, 0u);
+}
+
+TEST(WideStripes, balancing_does_not_fill_the_rest_of_a_failed_rack) {
+  Rig rig(15, {.racks = 5, .server_bytes = 64_MiB});
+  for (int file = 0; rig.percent_full() < 66; ++file)
+    rig.write(std::to_string(file), noise_for(std::to_string(file), 1_MiB));
+  rig.crash_holders(rig.segments().front(), 1);
+  rig.world.run_for(4min);
+  for (const auto& server : rig.cluster.servers())
+    if (server->serves()) EXPECT_LT(server->node->shards().used_bytes(), rig.node_bytes() * 9 / 10);
+}
+
+TEST(WideStripes, a_drain_narrows_stripes_only_while_there_is_room) {
+  Rig rig(12, {.server_bytes = 256_MiB});  // smaller ones fill up between two heartbeats
+  rig.fill_to(62);
+  for (u16 node = 12; node > 9; --node) ASSERT_TRUE(rig.call({}, meta::DrainNode{NodeId{node}, true, false}));
+  rig.world.run_for(3min);
+  u64 bytes = 0;
+  for (std::size_t i = 0; i < 9; ++i) bytes += rig.cluster.servers()[i]->node->shards().used_bytes();
+  EXPECT_LE(100 * bytes / 9 / rig.node_bytes(), data::kPlannedFill + 2);
+  EXPECT_EQ(rig.layouts(), (Layouts{"4+2", "8+2"}));
+}
+
+TEST(WideStripes, compaction_leaves_those_that_would_grow) {
+  Rig rig(12);
+  rig.stream("file", noise_for("file", 7_MiB));
+  rig.world.run_for(2s);
+  ASSERT_TRUE(rig.call({}, meta::DrainNode{NodeId{12}, true, false}));
+  client::AttributeChange truncate;
+  truncate.size = 6_MiB + 200_KiB;
+  ASSERT_TRUE(rig.run(rig.files().set_attributes(rig.find("file").value().id, truncate)));
+  rig.world.run_for(5min);
+  EXPECT_EQ(rig.layouts(), Layouts{"8+2"});
 }
 
 TEST(WideStripes, new_racks_narrow_stripes_only_while_there_is_room) {

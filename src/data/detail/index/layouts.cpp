@@ -14,7 +14,7 @@ namespace {
 constexpr Layout kBaseLayout{4, 2};
 constexpr u64 kStripBytes = 1_MiB;
 constexpr u64 kMaxStripBytes = 4_MiB - 64_KiB;  // zoned devices take 4 MiB, with the header
-// A wide stripe avoids nodes with less free space. That is within the servers' reserve, so that compaction
+// A stripe avoids nodes with less free space. That is within the servers' reserve, so that compaction
 // does not narrow the stripes of a full cluster.
 constexpr u64 kRoomForStrips = 8_MiB;
 
@@ -134,6 +134,7 @@ u32 LayoutPolicy::client_segment_bytes(Redundancy wanted) const {
 }
 
 std::vector<NodeId> LayoutPolicy::with_room(std::vector<NodeId> nodes) const {
+  if (!allows_wide_) return nodes;
   std::erase_if(nodes, [this](NodeId node) { return std::ranges::count(full_, node) != 0; });
   return nodes;
 }
@@ -148,7 +149,7 @@ std::optional<Layout> LayoutPolicy::choose_and_filter(Redundancy wanted, u64 len
   const auto data_strips = static_cast<u8>((length + kMaxStripBytes - 1) / kMaxStripBytes);
   if (layout.data_shards < data_strips && data_strips + layout.parity_shards <= std::ssize(nodes))
     layout.data_shards = data_strips;
-  if (is_weaker(*least, wide) && roomy.size() >= shards_of(layout)) nodes = std::move(roomy);
+  if (roomy.size() >= shards_of(layout)) nodes = std::move(roomy);
   return layout;
 }
 

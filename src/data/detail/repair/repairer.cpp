@@ -69,8 +69,7 @@ class Repairer::Policy {
         writable_(background.nodes.writable()),
         racks_(background.nodes.racks()),
         layouts_(background.nodes.layouts()),
-        is_short_of_room_(background.any_node_fuller_than(kPlannedFill) &&
-                          !CFS_MUTANT(data_narrows_without_room)) {}
+        with_room_(layouts_.with_room(writable_)) {}
 
   // The strips on nodes that cannot be counted on.
   ShardMask failed(const std::vector<NodeId>& holders) const {
@@ -109,12 +108,25 @@ class Repairer::Policy {
   bool must_wait_for_room(const Job& job, Layout to) const {
     const Layout from = job.record.layout;
     const std::optional<Layout> best = least(job.wanted);
-    return is_short_of_room_ && is_wide(job.record.nodes.size()) && job.missing == 0 && best &&
-           !is_weaker(from, *best) &&
-           to.parity_shards * from.data_shards > from.parity_shards * to.data_shards;
+    return is_wide(job.record.nodes.size()) && has_all_strips(job) && best && !is_weaker(from, *best) &&
+           to.parity_shards * from.data_shards > from.parity_shards * to.data_shards && is_short_of_room();
   }
 
  private:
+  // Those on a draining node count as missing, although they can be read.
+  bool has_all_strips(const Job& job) const {
+    return job.lost == 0 && std::ranges::all_of(job.record.nodes, [this](NodeId node) {
+             const cluster::NodeView* view = background_.nodes.map().find(node);
+             return !background_.watch.gone(node, background_.env.now()) && view != nullptr &&
+                    view->stats.disk_fault.empty();
+           });
+  }
+  bool is_short_of_room() const {
+    return !CFS_MUTANT(data_narrows_without_room) && std::ranges::any_of(writable_, [this](NodeId node) {
+      const cluster::NodeStats& stats = background_.nodes.map().find(node)->stats;
+      return stats.shard_bytes_max != 0 && stats.shard_bytes > stats.shard_bytes_max / 100 * kPlannedFill;
+    });
+  }
   // True if fewer strips could share a rack, on the nodes that take data now. Once laid out anew, the segment
   // is as good as these nodes allow, so this does not repeat for ever.
   bool is_badly_spread(const std::vector<NodeId>& holders) const {
@@ -128,7 +140,7 @@ class Repairer::Policy {
     return layouts_.allows_wide() && width > shards_of(policy_layout(writable_.size()));
   }
   std::size_t best_spread(std::size_t width) const {
-    const std::vector<NodeId> nodes = is_wide(width) ? layouts_.with_room(writable_) : writable_;
+    const std::vector<NodeId>& nodes = is_wide(width) || with_room_.size() >= width ? with_room_ : writable_;
     if (nodes.size() < width) return width;
     return cluster::most_in_a_rack(cluster::spread_over_racks(nodes, width, racks_), racks_);
   }
@@ -142,25 +154,21 @@ class Repairer::Policy {
   const std::vector<NodeId> writable_;
   const cluster::Racks racks_;
   const LayoutPolicy layouts_;
-  const bool is_short_of_room_;
+  const std::vector<NodeId> with_room_;
   mutable std::map<std::size_t, std::size_t> best_spread_;  // by width
   mutable std::map<std::pair<Redundancy, Layout>, bool> too_wide_;
 };
 
-// Chooses the holders of the missing strips, and of those of a wide stripe that a drain moves, by their
-// places, in case only these are made: the node that lost the strip if it is there, else another. Nothing if
-// that would not give the segment all that it should have.
+// Chooses the holders of the missing strips, by their places, in case only these are made: the node that lost
+// the strip if it is there, else another. Nothing if that would not give the segment all that it should have.
 std::optional<std::vector<NodeId>> Repairer::Policy::new_holders(const Job& job) const {
   const std::optional<Layout> best = least(job.wanted);
+  if (job.missing == 0 || job.lies != 0 || (best && is_weaker(job.record.layout, *best))) return std::nullopt;
   std::vector<NodeId> holders = job.record.nodes;
-  ShardMask moved = job.missing;
-  for (std::size_t i = 0; is_wide(holders.size()) && i < holders.size(); ++i)
-    if (background_.watch.drains(holders[i])) moved |= ShardMask{1} << i;
-  if (moved == 0 || job.lies != 0 || (best && is_weaker(job.record.layout, *best))) return std::nullopt;
   std::vector<NodeId> kept;
   std::vector<NodeId*> homeless;
   for (std::size_t i = 0; i < holders.size(); ++i)
-    if ((moved >> i & 1) != 0 && !std::ranges::binary_search(writable_, holders[i]))
+    if ((job.missing >> i & 1) != 0 && !std::ranges::binary_search(writable_, holders[i]))
       homeless.push_back(&holders[i]);
     else
       kept.push_back(holders[i]);
@@ -168,16 +176,14 @@ std::optional<std::vector<NodeId>> Repairer::Policy::new_holders(const Job& job)
     return choose_replacements(job.record.id, kept, among, homeless.size(), background_.nodes.sizes(),
                                racks_);
   };
-  // When the rest of a rack is full, a wide stripe gets its redundancy back in another.
-  std::vector<NodeId> chosen = choose(is_wide(holders.size()) && !CFS_MUTANT(data_rebuilds_on_full_node)
-                                          ? layouts_.with_room(writable_)
-                                          : writable_);
+  // When the rest of a rack is full, the segment gets its redundancy back in another.
+  std::vector<NodeId> chosen = choose(CFS_MUTANT(data_rebuilds_on_full_node) ? writable_ : with_room_);
   if (chosen.size() < homeless.size()) chosen = choose(writable_);
   if (chosen.size() < homeless.size()) return std::nullopt;
   for (std::size_t i = 0; i < homeless.size(); ++i) *homeless[i] = chosen[i];
-  if (is_badly_spread(holders) && !(is_short_of_room_ && is_wide(holders.size()))) return std::nullopt;
+  if (is_badly_spread(holders) && !(is_wide(holders.size()) && is_short_of_room())) return std::nullopt;
   for (std::size_t i = 0; i < holders.size(); ++i)
-    if ((moved >> i & 1) == 0) holders[i] = {};
+    if ((job.missing >> i & 1) == 0) holders[i] = {};
   return holders;
 }
 
@@ -323,7 +329,7 @@ void Repairer::add_job(const LedShard& led, const Policy& policy, const SegmentR
   const ShardMask lost = led.losses.lost(record);
   if (policy.is_worth_it(record.layout, wanted, record.nodes, lost))
     jobs.push_back({record, wanted, policy.spare(record.layout, record.nodes, lost),
-                    lost | policy.failed(record.nodes), led.losses.lies(record)});
+                    lost | policy.failed(record.nodes), led.losses.lies(record), lost});
 }
 
 Task<void> Repairer::look_at_reported(LedShard& led) {

@@ -35,6 +35,7 @@ class Repairer {
     int spare = 0;
     ShardMask missing = 0;
     ShardMask lies = 0;  // part of `missing`
+    ShardMask lost = 0;  // likewise: those that their nodes lack
   };
   runtime::Task<bool> round(LedShard& led);
   runtime::Task<void> add_lossy_jobs(LedShard& led, const Policy& policy, std::vector<Job>& jobs) const;

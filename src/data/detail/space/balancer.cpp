@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "base/mutant.h"
 #include "base/probe.h"
 #include "codec/stripe_layout.h"
 #include "data/detail/background/queues.h"
@@ -56,18 +57,23 @@ BalancePlan Balancer::plan() const {
     if (up && node.stats.disk_fault.empty())
       rooms.push_back({node.id, node.stats.shard_bytes, node.stats.shard_bytes_max});
   }
-  std::optional<Layout> layout = widest_layout(rooms.size(), background_.nodes.total());
-  if (!layout) return {};
-  // In a fuller cluster, the plan for wide stripes could overfill the small nodes.
-  u64 used = 0, size = 0;
-  for (const NodeRoom& room : rooms) {
-    used += room.used;
-    size += room.size;
-  }
+  const std::optional<Layout> least = widest_layout(rooms.size(), background_.nodes.total());
+  if (!least) return {};
+  const auto plan_for = [&](Layout layout) {
+    std::vector<NodeRoom> limited = rooms;
+    limit_by_racks(limited, shards_of(layout), background_.nodes.racks());
+    return plan_balance(limited, shards_of(layout), tolerance_);
+  };
   const Layout wide = background_.nodes.layouts().target();
-  if (shards_of(wide) <= rooms.size() && used <= size / 100 * kPlannedFill) layout = std::max(*layout, wide);
-  limit_by_racks(rooms, shards_of(*layout), background_.nodes.racks());
-  return plan_balance(rooms, shards_of(*layout), tolerance_);
+  if (shards_of(wide) <= shards_of(*least) || shards_of(wide) > rooms.size()) return plan_for(*least);
+  // Wide stripes leave little choice, so their plan may overfill small nodes, or the rest of a failed node's
+  // rack.
+  BalancePlan plan = plan_for(wide);
+  const bool overfills = std::ranges::any_of(rooms, [&plan](const NodeRoom& room) {
+    const auto take = plan.take.find(room.id);
+    return take != plan.take.end() && room.used + take->second > room.size / 100 * kPlannedFill;
+  });
+  return overfills && !CFS_MUTANT(data_balance_overfills) ? plan_for(*least) : plan;
 }
 
 namespace {

@@ -6,6 +6,8 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "codec/chunk_proof.h"
+#include "data/detail/index/placement.h"
+#include "data/detail/index/wanted.h"
 #include "data/detail/tier/cold_store.h"
 #include "runtime/compute.h"
 #include "runtime/periodic.h"
@@ -26,6 +28,21 @@ static CompactionPolicy compaction_policy_for(bool short_of_room) {
   CompactionPolicy policy;
   if (short_of_room) policy.dead_share_allowed /= 2;
   return policy;
+}
+
+// A wide stripe is rewritten narrower if the cluster has shrunk or nodes are full, which may cost more than
+// its garbage.
+static bool would_take_more_space(const Background& background, const SegmentRecord& record) {
+  const Layout from = record.layout;
+  const meta::ReadContext* const state = background.state(shard_of(record.id));
+  if (record.state != SegmentState::sealed || from.data_shards <= kLengthClasses.front().data_strips ||
+      state == nullptr)
+    return false;
+  const auto live = static_cast<u64>(std::max<i64>(record.live_bytes, 0));
+  const std::optional<Layout> to =
+      background.nodes.layouts().choose(wanted_of(*state, record.id), live, background.nodes.writable());
+  return to &&
+         live * shards_of(*to) / to->data_shards >= u64{record.length} * shards_of(from) / from.data_shards;
 }
 
 struct Compactor::Moving {
@@ -90,7 +107,8 @@ u64 Compactor::due_bytes(const meta::ReadContext& state) const {
   std::size_t rows = 0;
   state.scan(queue, queue, [&](std::string_view key, std::string_view) {
     auto record = state.load<SegmentRecord>(segment_key(segment_in_queue(key)));
-    if (record && !background_.cold.awaits_upload(background_, *record))
+    if (record && !background_.cold.awaits_upload(background_, *record) &&
+        !would_take_more_space(background_, *record))
       candidates.push_back(std::move(*record));
     return ++rows < kDueSegmentsCounted;
   });
@@ -130,7 +148,8 @@ Task<std::vector<SegmentRecord>> Compactor::choose_in(const SegmentQueues& queue
     while (candidates.size() < kSegmentsPerRound && co_await walk.next())
       for (SegmentRecord& record : walk.segments)
         // Garbage that is about to go, or cannot go yet, is no reason to compact other segments.
-        if (retry.contains(record.id) || background_.cold.awaits_upload(background_, record))
+        if (retry.contains(record.id) || background_.cold.awaits_upload(background_, record) ||
+            would_take_more_space(background_, record))
           garbage.dead -= std::min(garbage.dead, record.dead_bytes());
         else if (settled(record, background_.wall()))
           candidates.push_back(std::move(record));
@@ -228,17 +247,14 @@ Buffer chunk_and_proof(const Buffer& bytes, u32 length) {
 Task<Result<void>> Compactor::read_chunks(Moving& moving, SegmentPtr record) {
   std::vector<Moving::Chunk>& chunks = moving.chunks.at(record->id);
   for (const StoredRun& run : runs_of(chunks, record->length)) {
-    std::vector<ShardMask> tries = suspects_of(*record, run.range);
-    tries.insert(tries.begin(), 0);
-    Result<Buffer> bytes = fail(Errc::corrupt, "a live chunk does not check in any copy");
-    for (const ShardMask without : tries) {
-      Result<Buffer> got = co_await background_.reader.read(record, run.range, without).result();
-      if (!got && without == 0) co_return fail(std::move(got.error()));
-      if (!got || !all_check(chunks, run, *got)) continue;
-      bytes = std::move(got);
-      break;
+    Result<Buffer> bytes = co_await background_.reader.read(record, run.range, 0);
+    bool is_right = all_check(chunks, run, *bytes);
+    const auto suspects = is_right ? std::vector<ShardMask>() : suspects_of(*record, run.range);
+    for (auto without = suspects.begin(); !is_right && without != suspects.end(); ++without) {
+      bytes = co_await background_.reader.read(record, run.range, *without).result();
+      is_right = bytes && all_check(chunks, run, *bytes);
     }
-    if (!bytes) co_return fail(std::move(bytes.error()));
+    if (!is_right) co_return fail(Errc::corrupt, "a live chunk does not check in any copy");
     for (std::size_t i = run.first; i < run.end; ++i)
       chunks[i].stored =
           chunk_and_proof(bytes->slice(chunks[i].from.offset - run.range.offset), chunks[i].from.length);
