@@ -37,7 +37,7 @@ TIMED_TESTS = "Reactor.LoopsThatSleep*"  # these need an idle machine
 SANITIZED = f"--allow-skip 'needs tail calls' --exclude '{SLOW_TESTS}:{TIMED_TESTS}'"
 # Long simulations, which the part `long` runs. The gate has shorter tests of the same capabilities.
 LONG_TESTS = ":".join([
-    SLOW_TESTS, "Seeds.mixed_load", "Seeds.with_stripes*", "WideStripes.*only_while_there_is_room",
+    SLOW_TESTS, "Seeds.mixed_load", "Seeds.with_stripes*",
     "Growth.*maintenance*", "Growth.*rack*", "Growth.a_node_that_leaves*",
     "LargeCluster.space_is_reclaimed*", "Homes/DataDisks.a_server_goes_on_without_one/1", "ManySnapshots.ten_thousand*",
 ])

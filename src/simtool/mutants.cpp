@@ -96,7 +96,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_evicted_extents_are_holes", "test_client", "ExtentCache.AFullCache*", true},
     {"meta_extents_outlive_rewrite", "test_simulator", "LargeFiles.a_later_reader*", true},
     {"data_balance_overfills", "test_simulator", "WideStripes.balancing_does_not*", true},
-    {"data_narrows_without_room", "test_simulator", "WideStripes.new_racks_narrow*", true},
+    {"data_narrows_without_room", "test_simulator", "WideStripes.*only_while_there*", true},
     {"data_rebuilds_on_full_node", "test_simulator", "WideStripes.a_rebuild_uses_other_racks*", true},
     {"data_warm_forgets_flash", "test_data", "Tier.WantedContentStays*", true},
     {"data_evicts_unseen", "test_data", "Tier.AnObjectThatIsGoneIsNoticedBeforeItIsNeeded", true},

@@ -118,7 +118,7 @@ class Repairer::Policy {
     return job.lost == 0 && std::ranges::all_of(job.record.nodes, [this](NodeId node) {
              const cluster::NodeView* view = background_.nodes.map().find(node);
              return !background_.watch.gone(node, background_.env.now()) && view != nullptr &&
-                    view->stats.disk_fault.empty();
+                    (view->stats.disk_fault.empty() || view->stats.disk_fault == cluster::kDrains);
            });
   }
   bool is_short_of_room() const {
