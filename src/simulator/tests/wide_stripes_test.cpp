@@ -261,24 +261,14 @@ TEST(WideStripes, balancing_does_not_fill_the_rest_of_a_failed_rack) {
 }
 
 TEST(WideStripes, a_drain_narrows_stripes_only_while_there_is_room) {
-  Rig rig(12, {.server_bytes = 64_MiB});
+  Rig rig(12, {.server_bytes = 256_MiB});  // smaller ones fill up between two heartbeats
   rig.fill_to(62);
-  for (const u16 node : {12, 11}) ASSERT_TRUE(rig.call({}, meta::DrainNode{NodeId{node}, true, false}));
-  rig.world.run_for(30s);
-  const auto is_full = [&] {
-    return rig.cluster.servers()[0]->node->shards().used_bytes() > rig.node_bytes() * 91 / 100;
-  };
-  for (int file = 100; !is_full() && !HasFailure(); ++file)
-    rig.write(std::to_string(file), noise_for(std::to_string(file), 1_MiB));
-  rig.world.run_for(5s);
-  const auto count_wide = [&] {
-    return std::ranges::count(rig.segments(), data::Layout{8, 2}, &data::SegmentRecord::layout);
-  };
-  const auto before = count_wide();
-  ASSERT_GT(before, 10);
-  ASSERT_TRUE(rig.call({}, meta::DrainNode{NodeId{10}, true, false}));
-  rig.world.run_for(20s);
-  EXPECT_EQ(count_wide(), before);
+  for (u16 node = 12; node > 9; --node) ASSERT_TRUE(rig.call({}, meta::DrainNode{NodeId{node}, true, false}));
+  rig.world.run_for(1min);
+  u64 bytes = 0;
+  for (std::size_t i = 0; i < 9; ++i) bytes += rig.cluster.servers()[i]->node->shards().used_bytes();
+  EXPECT_LE(100 * bytes / 9 / rig.node_bytes(), data::kPlannedFill + 2);
+  EXPECT_EQ(rig.layouts(), (Layouts{"4+2", "8+2"}));
 }
 
 TEST(WideStripes, compaction_leaves_those_that_would_grow) {
