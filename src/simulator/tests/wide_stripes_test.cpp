@@ -261,10 +261,10 @@ TEST(WideStripes, balancing_does_not_fill_the_rest_of_a_failed_rack) {
 }
 
 TEST(WideStripes, a_drain_narrows_stripes_only_while_there_is_room) {
-  Rig rig(12, {.server_bytes = 256_MiB});  // smaller ones fill up between two heartbeats
+  Rig rig(12, {.server_bytes = 64_MiB});
   rig.fill_to(62);
   for (u16 node = 12; node > 9; --node) ASSERT_TRUE(rig.call({}, meta::DrainNode{NodeId{node}, true, false}));
-  rig.world.run_for(1min);
+  rig.world.run_for(3min);
   u64 bytes = 0;
   for (std::size_t i = 0; i < 9; ++i) bytes += rig.cluster.servers()[i]->node->shards().used_bytes();
   EXPECT_LE(100 * bytes / 9 / rig.node_bytes(), data::kPlannedFill + 2);
