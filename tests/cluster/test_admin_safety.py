@@ -7,8 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from gateway import Gateway
-from lib import (Done, Playground, Skip, call, check, claudefs, clean_environment, free_ports, must, noise, release,
-                 wait_for)
+from lib import Done, Playground, call, check, claudefs, clean_environment, free_ports, must, noise, release, wait_for
 from snapshot_tools import admin, audit_records, new_volume, refused
 
 SCENARIO = {"area": "admin", "limit": 500, "gate": True}
@@ -268,9 +267,7 @@ def snapshot_space(pg: Playground) -> None:
 
 def older_servers(work: str) -> None:
     """They know only commands for single policies."""
-    older, newer = os.environ.get("CLAUDEFS_PREVIOUS"), claudefs()
-    if not older:
-        raise Skip("CLAUDEFS_PREVIOUS does not name the executable of an earlier release")
+    older, newer = release("CLAUDEFS_LATEST"), claudefs()
     os.environ["CLAUDEFS_BIN"] = older
     pg = Playground(work, "older", nodes=1, size="1GiB", mount=False).up()
     pg.wait_level()

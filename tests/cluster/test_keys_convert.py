@@ -1,4 +1,4 @@
-"""A cluster of the previous release is encrypted online, although a node crashes meanwhile."""
+"""A cluster of 0.2.0 is encrypted online, although a node crashes meanwhile."""
 import os
 import shutil
 from pathlib import Path
@@ -6,7 +6,7 @@ from typing import Any
 
 from bad_cluster import one_line
 from key_steps import admin, attempt, check_samples, data_directories, keys, leaks, of_nodes, write_sample
-from lib import Playground, Prober, Skip, check, claudefs, wait_for
+from lib import Playground, Prober, check, claudefs, release
 from test_upgrade import restart
 
 SCENARIO = {"area": "admin", "limit": 600, "gate": False}
@@ -20,25 +20,8 @@ def replace_disk(pg: Playground, state: str) -> None:
     check(of_nodes(keys(pg, "status"), "state") == {state}, f"an empty node is not {state} like its peers")
 
 
-def late_old_client(pg: Playground, previous: str, current: str) -> None:
-    def alerted() -> bool:
-        status = pg.status()
-        return status["cluster"]["state"] == "degraded" and any("rotated key" in text for text in status["alerts"])
-
-    keys(pg, "rotate")
-    check(not alerted(), "an alert without an old client")
-    os.environ["CLAUDEFS_BIN"] = previous
-    mount = pg.mount_again("late")
-    os.environ["CLAUDEFS_BIN"] = current
-    wait_for(alerted, 30, "an alert about the old client", 1)
-    pg.umount(mount)
-    wait_for(lambda: not alerted(), 60, "the end of the alert", 1)
-
-
 def run(context: Any) -> str:
-    previous, current = os.environ.get("CLAUDEFS_PREVIOUS"), claudefs()
-    if not previous:
-        raise Skip("CLAUDEFS_PREVIOUS does not name the executable of an earlier release")
+    previous, current = release("CLAUDEFS_PREVIOUS"), claudefs()
     os.environ["CLAUDEFS_BIN"] = previous
     pg = Playground(context.work, size="600MiB").up()
     write_sample(pg.mount, "old")
@@ -46,11 +29,12 @@ def run(context: Any) -> str:
     # A busy node has spare log files with old records. One is reused at the next start, and one stays.
     spare = Path(pg.data(1), "raft", "00000001.log").read_bytes()
     pg.up()
+    pg.down()
     os.environ["CLAUDEFS_BIN"] = current
     for name in ("spare.000000fe", "spare.000000ff"):
         Path(pg.data(1), "raft", name).write_bytes(spare)
-    for node in (1, 2, 3):
-        restart(pg, node, current)
+    pg.up()
+    pg.wait_whole()
     replace_disk(pg, "plaintext")
     one_line(attempt(pg, "keys", "encrypt"), "cluster upgrade", "Nothing was changed")
     admin(pg, "cluster", "upgrade", "--finish")
@@ -66,12 +50,11 @@ def run(context: Any) -> str:
     check(not probed["errors"], f"operations failed: {probed['errors']}")
     found = leaks(data_directories(pg), "old", "meanwhile")
     check(not found, f"plaintext in {found}")
-    one_line(attempt(pg, "keys", "rotate"), "release before 0.3.0")
 
     replace_disk(pg, "encrypted")
     pg.kill_everything()
     pg.up()
     check_samples(pg.mount, "old", "meanwhile")
-    late_old_client(pg, previous, current)
+    keys(pg, "rotate")
     pg.fsck()
     return f"the longest pause was {probed['longest_gap']:.1f} s"

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from lib import Playground, call, check, check_timing, claudefs, clean_environment, must, noise, note, wait_for
+from lib import Playground, check, check_timing, claudefs, clean_environment, must, noise, note, wait_for
 
 SCENARIO = {"area": "admin", "limit": 600, "gate": ["throttles", "recall"]}
 
@@ -148,36 +148,9 @@ def recall(pg: Playground, writer: str, reader: str) -> None:
     check("expired" not in Path(pg.directory, "m0.log").read_text(), "the throttled mount lost its session")
 
 
-def released_client(pg: Playground, executable: str) -> None:
-    """Nodes hold its requests. It queues creates and buffers writes, so the time until they are committed counts."""
-    top = Path(pg.work, "released.mnt")
-    top.mkdir()
-    admin(pg, "qos set --volume default --max-ops 100 --max-write 2MiB")
-    must([executable, "mount", pg.address(1), str(top), "--cluster", pg.cluster_file], env=clean_environment(pg.work))
-    Path(pg.work, "input").write_bytes(noise("released", 64 * MIB))
-    time.sleep(3)
-    # The last batch of creates or writes is admitted before it is paid for. It must be a small part of the job.
-    for script, seconds in (("for i in $(seq 6000); do : >$i; done; sync .", 60), ("cp ../input .; sync input", 32)):
-        began = time.monotonic()
-        must(["sh", "-ec", script], 120, cwd=top)
-        share = seconds / (time.monotonic() - began)
-        note(f"a released client, `{script}`: {share:.3f} of the cap")
-        check_near_cap(share)
-
-    def why() -> str:
-        return call([claudefs(), "why", "--cluster", pg.cluster_file], env=clean_environment(pg.work)).out
-
-    with running(lambda mount: writes(mount, MIB, os.O_SYNC), [str(top)]):
-        wait_for(lambda: all(map(why().count, ("A QoS rule limits", "older than 0.3.0"))), 30, "the diagnosis", 1)
-    pg.umount(str(top))
-    admin(pg, "qos clear --volume default")
-
-
 def run(context: Any) -> None:
     pg = Playground(context.work, size="2GiB").up()
     pg.wait_level()
-    if (previous := os.environ.get("CLAUDEFS_PREVIOUS")) and (not context.only or "released_client" in context.only):
-        released_client(pg.admit_older_clients(), previous)
     for name in ("a", "b"):
         admin(pg, f"tenant create {name}")
     for name in ("a1", "a2", "b1"):

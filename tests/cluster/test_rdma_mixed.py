@@ -4,7 +4,7 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from lib import Playground, Skip, check, noise
+from lib import Playground, check, noise, release
 from test_rdma import MIB, RDMA, connect, figure
 
 SCENARIO = {"area": "client", "limit": 300, "gate": False}
@@ -35,12 +35,10 @@ def with_older_rdma(context: Any) -> None:
 
 
 def run(context: Any) -> None:
-    if not os.environ.get("CLAUDEFS_PREVIOUS"):
-        raise Skip("the previous release is needed: set CLAUDEFS_PREVIOUS")
-    if os.environ.get("CLAUDEFS_LATEST"):
-        with_older_rdma(context)
+    older = release("CLAUDEFS_LATEST")
+    with_older_rdma(context)
     pg = Playground(context.work, mount=False, size="1GiB")
-    with patch.dict(os.environ, CLAUDEFS_BIN=os.environ["CLAUDEFS_PREVIOUS"]):
+    with patch.dict(os.environ, CLAUDEFS_BIN=older):
         pg.up()
         old = pg.mount_again("old")
         pg.kill(2)

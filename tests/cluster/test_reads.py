@@ -114,12 +114,9 @@ def run(context):
 
     readahead_follows_the_reads(pg)
 
-    older, newer = os.environ.get("CLAUDEFS_OLDER"), claudefs()
+    older, newer = os.environ.get("CLAUDEFS_LATEST"), claudefs()
     if not older:
-        return "the older mount is skipped: CLAUDEFS_OLDER does not name the executable of an earlier release"
-    pg.down()
-    must(["sed", "-i", "/^tls = /d", pg.cluster_file])  # that release has no TLS
-    pg.up()
+        return "the older mount is skipped: CLAUDEFS_LATEST does not name the executable of an earlier release"
     os.environ["CLAUDEFS_BIN"] = older
     try:
         where = pg.mount_again("older")

@@ -7,7 +7,7 @@ import signal
 from pathlib import Path
 
 import trees
-from lib import IS_ROOT, Failure, Playground, Skip, call, check, claudefs, living, must, noise, wait_for
+from lib import IS_ROOT, Failure, Playground, Skip, call, check, claudefs, living, must, noise, release, wait_for
 from snapshot_tools import admin, new_volume, refused, snapshot
 from test_nfs import Gateway, export
 
@@ -154,19 +154,17 @@ def handover(pg):
 
 
 def older_client(pg):
-    """A mount of the last release cannot write through, so its leases are recalled."""
-    if not os.environ.get("CLAUDEFS_PREVIOUS"):
-        raise Skip("needs CLAUDEFS_PREVIOUS")
+    """A mount of 0.3.0 writes through too."""
+    program = release("CLAUDEFS_LATEST")
     pg = Playground(pg.work, "admitting", nodes=1, size="1GiB").up().admit_older_clients()
     top, older = Path(new_volume(pg, "mixed")), Path(pg.work, "older.mnt")
     older.mkdir()
-    must([os.environ["CLAUDEFS_PREVIOUS"], "mount", pg.address(1) + "/mixed", older, "--cluster", pg.cluster_file,
+    must([program, "mount", pg.address(1) + "/mixed", older, "--cluster", pg.cluster_file,
           "--log-file", f"{pg.directory}/older.log"])
     with open(older / "f", "wb", buffering=0) as unsynced:
         unsynced.write(b"buffered")
         snapshot(pg, "create", "mixed@s")
     check((top / ".snapshots/s/f").read_text() == "buffered", "the snapshot lacks what an older mount buffered")
-    refused(pg, "upgrade it first", "keys", "rotate")
     pg.umount(older)
     pg.destroy()
 

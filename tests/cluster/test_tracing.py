@@ -103,10 +103,9 @@ def older_nodes(pg: Playground) -> None:
     os.environ["CLAUDEFS_BIN"] = ours
     for words in (["trace", "true"], ["du"]):
         check("older release" in call([ours, *words], cwd=old.mount).err, f"{words} does not name the old mount")
-    must([ours, "mount", "--replace", old.mount])
-    spans = traced(old, "echo text > file; sync file")
-    check(any(span["name"] == "rpc" for span in spans) and "claudefs-node" not in str(spans), f"{spans}")
-    check("upgrade" in call([ours, "du"], cwd=old.mount).err, "du does not name the old node")
+    old.down()
+    old.up()
+    check("upgrade" in call([ours, "du"], cwd=old.mount).err, "du does not name the unfinished upgrade")
     old.destroy()
 
 

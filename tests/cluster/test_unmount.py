@@ -11,7 +11,8 @@ from pathlib import Path
 from unittest import mock
 
 from bad_cluster import one_line
-from lib import IS_ROOT, Failure, Playground, Skip, call, check, claudefs, kill_mount, living, must, noise, wait_for
+from lib import (IS_ROOT, Failure, Playground, Skip, call, check, claudefs, kill_mount, living, must, noise, release,
+                 wait_for)
 
 SCENARIO = {"area": "client", "limit": 400, "gate": ["killed_afterwards", "helper", "bind_mount", "timeout_zero"]}
 CLONE_NEWNS = 0x20000
@@ -145,10 +146,9 @@ def timeout_zero(pg):
 
 def previous_release(pg):
     """Its mounts are synced too. It cannot take over a mount of this release."""
-    previous = os.environ.get("CLAUDEFS_PREVIOUS")
-    if not previous:
-        raise Skip("CLAUDEFS_PREVIOUS is not set")
-    pg = Playground(pg.work, "admitting", nodes=1, size="1GiB").up().admit_older_clients()
+    previous = release("CLAUDEFS_PREVIOUS")
+    with mock.patch.dict(os.environ, CLAUDEFS_BIN=release("CLAUDEFS_0_4_0")):  # its nodes serve both mounts
+        pg = Playground(pg.work, "admitting", nodes=1, size="1GiB").up().admit_older_clients()
     where = pg.mount_again("mapped", options="uring=off")
     one_line(call([previous, "mount", "--replace", where]), "older release", code=1)
     Path(where, "private").touch(0o600)
