@@ -30,9 +30,9 @@ class ClusterMount {
   ClusterMount(const ClusterMount&) = delete;
   ClusterMount& operator=(const ClusterMount&) = delete;
 
-  // Finds the cluster and opens a session. Errors: wrong_cluster, access_denied, unavailable (no node
-  // answered in time), those of FileSystem::start. After an error, call start() again, or stop() and destroy
-  // this.
+  // Finds the cluster and opens a session. Errors: wrong_cluster, wrong_version, access_denied, unavailable
+  // (no node answered in time), those of FileSystem::start. After an error, call start() again, or stop() and
+  // destroy this.
   runtime::Task<Result<void>> start();
   // Writes back what is dirty, for a minute at most. Errors: the first write-back that failed.
   runtime::Task<Result<void>> stop();

@@ -28,7 +28,8 @@ runtime::Task<Result<void>> ClusterMount::find_cluster() {
   for (;;) {
     Result<void> known = co_await router_->refresh().result();
     if (known) co_return known;
-    if (known.error().code == Errc::wrong_cluster || known.error().code == Errc::access_denied)
+    const Errc code = known.error().code;
+    if (code == Errc::wrong_cluster || code == Errc::wrong_version || code == Errc::access_denied)
       co_return known;
     if (env_.now() > deadline)
       co_return fail(

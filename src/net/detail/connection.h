@@ -66,8 +66,6 @@ struct Terms {
   std::string peer_release;
   u32 peer_reads = 1;
   u32 peer_client_level = 0;
-  bool peer_traces = false;
-  bool peer_knows_bulk = false;
   unsigned peer_reactors = 1;
   bool peer_is_crowded = false;
   std::vector<std::string> peer_addresses;

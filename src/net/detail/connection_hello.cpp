@@ -27,7 +27,7 @@ struct DivertedStream final : runtime::Stream {
 
 Task<Result<void>> Connection::exchange_hellos(Dialled dialled) {
   if (side_ == Side::server) terms_.local_address = stream_->local();
-  terms_.bulk = dialled.bulk || side_ == Side::server;  // until the peer's hello
+  terms_.bulk = dialled.bulk;
   terms_.partition = dialled.partition;
   arm_watch(kHelloLimit);
   reader_.set_limit(kHelloBytesMax);
@@ -39,7 +39,6 @@ Task<Result<void>> Connection::exchange_hellos(Dialled dialled) {
     ++context_->stats.connections_refused;
     close(done.error());
   }
-  terms_.bulk = terms_.bulk && terms_.peer_knows_bulk;
   co_return done;
 }
 
@@ -85,6 +84,7 @@ Task<Result<void>> Connection::hello_as_client(Dialled dialled) {
   const Frame frame = co_await read_hello(kServerHello);
   const Hello theirs = co_await wire::decode<Hello>(frame.body);
   co_await check_hello(theirs, self, stream_->peer());
+  co_await check_release(theirs);
   if (!dialled.tls && theirs.tls && mine.tls)
     co_return fail(Errc::connection_lost, stream_->peer() + ": the first try was cut off; it is made again");
   if (!dialled.tls && !same_proof(theirs.proof, make_proof(Side::server, self.secret, mine, theirs))) {
@@ -111,12 +111,11 @@ Task<Result<void>> Connection::hello_as_server() {
   if (tls) co_await begin_tls(reader_.take_unread());
   const Frame first = co_await read_hello(kClientHello);
   const Hello theirs = co_await wire::decode<Hello>(first.body);
-  if (!tls && context_->speaks_tls() && !context_->speaks_plain()) {
-    const Error why{Errc::wrong_version, "this cluster speaks TLS only; install its release on that machine"};
-    co_await refuse(why);
-    co_return fail(why);
-  }
-  if (Result<void> fits = check_hello(theirs, self, "the dialling side"); !fits) {
+  Result<void> fits = check_release(theirs);
+  if (fits && !tls && context_->speaks_tls() && !context_->speaks_plain())
+    fits = fail(Errc::wrong_version, "this cluster speaks TLS only; install its release on that machine");
+  if (fits) fits = check_hello(theirs, self, "the dialling side");
+  if (!fits) {
     co_await refuse(fits.error());
     co_return fits;
   }
@@ -145,8 +144,7 @@ Hello Connection::make_hello() {
             .tls = context_->speaks_tls(),
             .birth = terms_.said_birth,
             .release = CLAUDEFS_VERSION,
-            .traces = true,
-            .bulk = terms_.bulk,
+            .bulk = terms_.bulk || side_ == Side::server,
             .bypass = terms_.bypass != nullptr,
             .client_level = self.client_level};
   if (side_ == Side::client) {
@@ -247,14 +245,13 @@ Task<Result<void>> Connection::check_peer(Hello theirs) {
   terms_.peer_reads = theirs.reads;
   terms_.peer_client_level = theirs.client_level;
   if (!theirs.bypass) terms_.bypass = nullptr;
-  terms_.peer_traces = theirs.traces;
-  terms_.peer_knows_bulk = theirs.bulk;
   if (side_ == Side::client) {
     terms_.peer_reactors = std::clamp<unsigned>(theirs.reactors, 1, kMaxPeerReactors);
     terms_.peer_is_crowded = theirs.crowded;
     terms_.peer_addresses = theirs.addresses;
-  } else if (theirs.partition) {
-    terms_.partition = Partition{static_cast<u8>(*theirs.partition % kPartitions)};
+  } else {
+    terms_.bulk = theirs.bulk;
+    if (theirs.partition) terms_.partition = Partition{static_cast<u8>(*theirs.partition % kPartitions)};
   }
   if (!terms_.subject)
     terms_.subject = std::make_shared<const Subject>(

@@ -53,6 +53,21 @@ Result<void> check_hello(const Hello& theirs, const Identity& self, std::string_
   return {};
 }
 
+Result<void> check_release(const Hello& theirs) {
+  if (!theirs.release.empty()) return {};
+  // A mount shows the text of access_denied at once.
+  if (theirs.node == NodeId{})
+    return fail(Errc::access_denied, "ClaudeFS " CLAUDEFS_VERSION
+                                     " does not serve clients of 0.1.0 or 0.2.0; upgrade this client, "
+                                     "then mount or start it again");
+  return fail(
+      Errc::wrong_version,
+      fmt::format("node {} runs ClaudeFS 0.1.0 or 0.2.0, which cannot work with {}. To upgrade, stop all "
+                  "clients and nodes, install {} everywhere, and start the nodes; or upgrade one node at "
+                  "a time to 0.4.0 first",
+                  theirs.node, CLAUDEFS_VERSION, CLAUDEFS_VERSION));
+}
+
 Result<void> check_format(NodeId node, u32 reads, const Identity& self) {
   const u32 needed = self.needs_format ? self.needs_format() : 0;
   if (node == NodeId{} || reads >= needed) return {};

@@ -22,8 +22,8 @@ struct Hello {
   u32 reads = 1;     // Identity::reads
   bool tls = false;  // it would speak TLS, too
   Birth birth = Birth::first_release;
-  std::string release{};          // for people
-  bool traces = false;            // it serves a TracedRequest
+  std::string release{};          // empty from 0.1.0 and 0.2.0, which are refused
+  bool traces = true;             // it serves a TracedRequest; 0.3.0 and 0.4.0 read this
   bool bulk = false;              // from the server: it knows bulk connections; from the client: this is one
   bool bypass = false;            // it sends and receives payloads outside TLS
   u32 client_level = 1;           // Identity::client_level
@@ -54,6 +54,8 @@ bool same_proof(const Proof& a, const Proof& b);  // in constant time
 
 // Errors: wrong_version, wrong_cluster. `peer` is named in their texts.
 Result<void> check_hello(const Hello& theirs, const Identity& self, std::string_view peer);
+// Refuses the processes of 0.1.0 and 0.2.0. Errors: wrong_version for a node, access_denied for a client.
+Result<void> check_release(const Hello& theirs);
 // Errors: wrong_version, if `node` is too old to share data with this one.
 Result<void> check_format(NodeId node, u32 reads, const Identity& self);
 // Errors: access_denied, if the peer is a client that could not read what the cluster stores.

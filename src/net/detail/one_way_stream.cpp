@@ -8,7 +8,7 @@ runtime::Task<Result<OneWayStream>> OneWayStream::open(Client* client, std::stri
                                                        runtime::IoReactor* reactor) {
   const std::shared_ptr<detail::Peer> peer = detail::find_peer(*client, address);
   const std::shared_ptr<detail::Connection> main = peer ? peer->open_to({}) : nullptr;
-  if (!main || !main->terms().peer_knows_bulk) co_return fail(Errc::unavailable);
+  if (!main) co_return fail(Errc::unavailable);
   std::unique_ptr<runtime::Stream> stream = co_await detail::Peer::dial_stream(peer, main);
   if (!stream->move_to(*reactor)) co_return fail(Errc::unsupported);
   co_return OneWayStream(std::move(stream));

@@ -214,8 +214,7 @@ std::shared_ptr<Connection> Peer::for_large_transfer(std::size_t max) {
   }
   if (best && (best->calls_in_flight() == 0 || open >= max)) return best;
   if (!best) best = max == 0 ? open_to({}) : any_open();
-  if (best && open < max && best->terms().peer_knows_bulk && !for_transfers_.attempt &&
-      executor_.now() >= for_transfers_.retry_at)
+  if (best && open < max && !for_transfers_.attempt && executor_.now() >= for_transfers_.retry_at)
     start_dial(for_transfers_, {.bulk = true});
   return best;
 }
@@ -337,7 +336,7 @@ Task<Result<void>> Peer::dial_any_address(Attempt* attempt) {
 
 Task<Result<void>> Peer::dial_once(Attempt* attempt) {
   const Result<void> made = co_await dial_with(attempt, address_, context_->speaks_tls()).result();
-  // A release that does not know TLS hangs up.
+  // 0.1.0 does not know TLS, and hangs up. Only its hello shows that the release is the reason.
   if (made || made.error().code != Errc::unsupported || !context_->speaks_plain()) co_return made;
   CFS_PROBE(net_without_tls, "a peer does not know TLS, and is spoken to without");
   co_return co_await dial_with(attempt, address_, false).result();

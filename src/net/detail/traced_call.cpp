@@ -8,8 +8,7 @@ runtime::Task<Result<Reply>> Connection::call_traced(std::shared_ptr<Connection>
                                                      Buffer body, Buffer payload, runtime::Instant deadline) {
   const runtime::Span span("rpc");
   if (span) span->detail = self->peer_address();
-  const bool wraps = span && self->terms_.peer_traces &&
-                     body.size() + payload.size() < self->context_->limits.frame_bytes_max / 2;
+  const bool wraps = span && body.size() + payload.size() < self->context_->limits.frame_bytes_max / 2;
   if (wraps) body = wire::encode(TracedRequest{std::exchange(method, TracedRequest::kMethod), body});
   Result<Reply> reply =
       co_await exchange(self, method, std::move(body), std::move(payload), deadline).result();

@@ -97,14 +97,5 @@ TEST_F(Births, AClientStaysWithTheFirstBirthThatItMeets) {
   EXPECT_TRUE(strangers.empty());
 }
 
-struct FirstHello : detail::Hello {
-  static auto fields(auto& self) {
-    return field_list(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof);
-  }
-};
-TEST(Hello, OfTheFirstReleaseHasItsBirth) {
-  EXPECT_EQ(wire::decode<detail::Hello>(wire::encode(FirstHello())).value().birth, Birth::first_release);
-}
-
 }  // namespace birth_test
 }  // namespace claudefs::net::test

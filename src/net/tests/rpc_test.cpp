@@ -385,7 +385,7 @@ TEST(Rpc, ServersCallBack) {
 Task<Result<std::unique_ptr<runtime::Stream>>> greet(World& w) {
   std::unique_ptr<runtime::Stream> stream = co_await w.env.network().connect(w.address);
   const Identity self = identity(9);
-  detail::Hello mine{.cluster = self.cluster, .node = self.node};
+  detail::Hello mine{.cluster = self.cluster, .node = self.node, .release = CLAUDEFS_VERSION};
   detail::SendQueue queue;
   queue.push({.type = FrameType::hello, .method = detail::kClientHello}, wire::encode(mine), {});
   co_await stream->write(queue.take());
@@ -475,6 +475,52 @@ TEST(Rpc, OwnersMayGoInAnyOrder) {
   w.start();
   w.run(destroy_test(w));
   w.server.reset();
+}
+
+struct HelloOf010 : detail::Hello {
+  static auto fields(auto& self) {
+    return field_list(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof);
+  }
+};
+struct HelloOf020 : detail::Hello {
+  static auto fields(auto& self) {
+    return field_list(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof,
+                      self.reads, self.tls, self.birth);
+  }
+};
+Task<Result<detail::WireError>> refusal_of(World& w, Buffer hello) {
+  const std::unique_ptr<runtime::Stream> stream = co_await w.env.network().connect(w.address);
+  detail::SendQueue queue;
+  queue.push({.type = FrameType::hello, .method = detail::kClientHello}, hello, {});
+  co_await stream->write(queue.take());
+  detail::FrameReader reader(4096);
+  std::optional<Frame> frame;
+  while (!frame) {
+    const std::size_t got = co_await stream->read(reader.space());
+    if (got == 0) co_return fail(Errc::connection_lost);
+    reader.filled(got);
+    frame = co_await reader.next();
+  }
+  if (frame->header.type != FrameType::error) co_return fail(Errc::corrupt);
+  co_return wire::decode<detail::WireError>(frame->body);
+}
+Task<void> old_release_test(World& w) {
+  for (const u16 node : std::array<u16, 2>{0, 3}) {
+    const detail::Hello said{.cluster = identity(node).cluster, .node = NodeId{node}};
+    const std::array hellos{wire::encode(HelloOf010{said}), wire::encode(HelloOf020{said})};
+    for (const Buffer& hello : hellos) {
+      const Result<detail::WireError> answer = co_await refusal_of(w, hello).result();
+      const detail::WireError told = answer.value_or(detail::WireError());
+      EXPECT_EQ(told.code, node == 0 ? Errc::access_denied : Errc::wrong_version);
+      EXPECT_TRUE(told.text.contains(node == 0 ? "upgrade this client" : "stop all clients")) << told.text;
+    }
+  }
+  co_await w.server->stop();
+}
+TEST(Rpc, TheFirstTwoReleasesAreRefusedWithTheWayToUpgrade) {
+  World w;
+  w.start();
+  w.run(old_release_test(w));
 }
 
 }  // namespace
