@@ -15,7 +15,6 @@
 #include "node/log_damage.h"
 #include "node/metadata_space.h"
 #include "node/node_keeper.h"
-#include "node/outdated_clients.h"
 #include "node/secret_state.h"
 #include "raft/encrypted_log.h"
 #include "raft/rejoin_obstacle.h"
@@ -362,7 +361,6 @@ runtime::Task<Result<void>> Node::start_services() {
                                  methods_);
   keys_.serve(methods_);
   serve_secret_state(*this, methods_, server_);
-  watch_outdated_clients(service(), server_);
   if (options_.register_methods) options_.register_methods(*this, methods_);
   co_return Result<void>();
 }

@@ -32,7 +32,6 @@ struct SnapshotWindow {
   runtime::Instant until{};
   bool broken = false;
   std::set<SessionId> unflushed;
-  std::map<SessionId, std::vector<InodeId>> recalled;  // from clients of older releases
 };
 
 // One session goes through files on which another one has leases.
@@ -259,7 +258,6 @@ class LeaseKeeper {
   runtime::Task<Result<Buffer>> resume_clients(cluster::ShardRequest request);
   std::shared_ptr<FlushRound> flush_round(SnapshotRef ref);
   runtime::Task<void> ask_to_flush(std::shared_ptr<FlushRound> round, SessionId session);
-  bool recall_write_leases(const LedPtr& led, SnapshotWindow& window, SessionId session);
   AttachReply snapshots_under_way(const LedShard& led, SessionId session) const;
 
   ShardService& service_;

@@ -15,7 +15,7 @@ bool may_write_to(SessionId session, VolumeId volume) {
 
 // Shared by the shards that this node leads, so that a client gets one request from each node.
 struct LeaseKeeper::FlushRound {
-  enum class Client : u8 { unasked, asked, flushed, older_release, resumed };
+  enum class Client : u8 { unasked, asked, flushed, resumed };
   FlushRound(SnapshotRef of, runtime::Executor& executor) : ref(of), changed(executor) {}
   SnapshotRef ref;
   std::map<SessionId, Client> clients;
@@ -37,21 +37,8 @@ runtime::Task<void> LeaseKeeper::ask_to_flush(std::shared_ptr<FlushRound> round,
   round->clients[session] = Client::asked;
   const Buffer body = wire::encode(WriteThrough{round->ref, false});
   const Result<net::Reply> reply = co_await channel->call(WriteThrough::kMethod, body, Buffer(), 5s);
-  const bool is_older = !reply && reply.error().code == Errc::unsupported;
-  round->clients[session] = reply ? Client::flushed : is_older ? Client::older_release : Client::unasked;
-  if (reply || is_older) round->changed.notify_all();
-}
-
-// A client of an older release flushes only what is recalled. Returns true when it has.
-bool LeaseKeeper::recall_write_leases(const LedPtr& led, SnapshotWindow& window, SessionId session) {
-  if (led->unreclaimed.contains(session)) return false;
-  const auto [at, is_new] = window.recalled.try_emplace(session);
-  if (is_new) {
-    at->second = led->table.written_by(session);
-    for (const InodeId inode : at->second) start_recall(led, inode, session, true, true);
-  }
-  std::erase_if(at->second, [&](InodeId inode) { return !led->table.is_recalled(inode, session); });
-  return at->second.empty();
+  round->clients[session] = reply ? Client::flushed : Client::unasked;
+  if (reply) round->changed.notify_all();
 }
 
 runtime::Task<Result<Buffer>> LeaseKeeper::flush_clients(cluster::ShardRequest request) {
@@ -74,8 +61,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::flush_clients(cluster::ShardRequest r
       if (!led->attached.contains(session)) return true;
       const Client client = round->clients[session];
       if (client == Client::unasked) scope_.spawn(ask_to_flush(round, session));
-      return client == Client::older_release ? recall_write_leases(led, window, session)
-                                             : client == Client::flushed;
+      return client == Client::flushed;
     });
     if (window.unflushed.empty()) co_return wire::encode(FlushClients::Reply());
     if (env_.now() >= deadline) break;

@@ -62,13 +62,6 @@ bool LeaseTable::has_writer(InodeId inode) const {
   return at != entries_.end() && at->second.writers != 0;
 }
 
-std::vector<InodeId> LeaseTable::written_by(SessionId session) const {
-  std::vector<InodeId> out;
-  for (const auto& [inode, entry] : entries_)
-    if (mode_of(inode, session) == LeaseMode::write) out.push_back(inode);
-  return out;
-}
-
 void LeaseTable::begin_change(InodeId inode, SessionId session) { ++entries_[inode].changes[session]; }
 
 void LeaseTable::end_change(InodeId inode, SessionId session) {

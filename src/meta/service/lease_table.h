@@ -33,7 +33,6 @@ class LeaseTable {
   std::vector<InodeId> files_near(InodeId inode, SessionId session, LeaseMode mode, std::size_t most,
                                   bool upwards) const;
   bool has_writer(InodeId inode) const;
-  std::vector<InodeId> written_by(SessionId session) const;  // takes time for every lease in the table
 
   // While a session changes an inode, no other session is granted a lease on it.
   void begin_change(InodeId inode, SessionId session);

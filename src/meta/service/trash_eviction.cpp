@@ -84,7 +84,6 @@ Task<Result<EvictableTrash>> evictable_everywhere(ShardService& service, QuotaSu
   Hlc complete_to{~u64{0}};
   for (const Result<EvictableTrash>& reply :
        co_await runtime::join_all(service.env().executor(), std::move(asked))) {
-    if (!reply && reply.error().code == Errc::unsupported) continue;  // a leader of an older release
     if (!reply) co_return fail(reply.error());
     all.files.insert(all.files.end(), reply->files.begin(), reply->files.end());
     all.end &= reply->end;

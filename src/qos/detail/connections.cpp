@@ -30,11 +30,6 @@ std::optional<Payer> Connections::payer_of(const net::Request& request, SessionI
   return Payer{rights.may_mount(volume) ? volume : rights.volumes.front(), std::move(rights.name), {}};
 }
 
-bool Connections::has_gate(const net::Request& request) const {
-  const auto found = connections_.find(request.channel);
-  return found == connections_.end() || found->second.has_gate;
-}
-
 void Connections::note_keep_alive(const net::Request& request, u64 version) {
   const Result<meta::KeepAlive> message = wire::decode<meta::KeepAlive>(request.body);
   if (!message || message->session == SessionId{} || is_from_node(request)) return;
@@ -57,9 +52,7 @@ runtime::Task<void> Connections::announce(std::weak_ptr<net::Channel> channel, u
   if (open == nullptr) co_return;
   const AnnounceRules message{version, session};
   const auto reply = co_await open->call(AnnounceRules::kMethod, wire::encode(message), Buffer(), 2s);
-  Connection& connection = connections_[channel];
-  connection.has_gate = reply || reply.error().code != Errc::unsupported;
-  if (!reply && connection.has_gate) connection.version = 0;  // again at its next keep-alive
+  if (!reply) connections_[channel].version = 0;  // again at its next keep-alive
 }
 
 Connections::Client Connections::client_of(SessionId session) const {

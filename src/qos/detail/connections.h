@@ -23,14 +23,12 @@ class Connections {
   Client client_of(SessionId session) const;
   // `named`: the session in the request, or 0. Nobody pays for an administrator's tool that has no session.
   std::optional<Payer> payer_of(const net::Request& request, SessionId named) const;
-  bool has_gate(const net::Request& request) const;  // false for clients of older releases
   void forget_closed();
 
  private:
   struct Connection {
     SessionId session{};
     u64 version = 0;  // that was announced
-    bool has_gate = true;
   };
   runtime::Task<void> announce(std::weak_ptr<net::Channel> channel, u64 version, SessionId session);
 

@@ -95,7 +95,7 @@ bool Enforcer::is_limited(const Account& account) const {
   return !stopped_ && account.unlimited_version < version_ && env_.now() - announced_at_ < kSuspendAfter;
 }
 
-Task<Result<void>> Enforcer::admit(Payer payer, RequestCost cost, bool has_gate) {
+Task<Result<void>> Enforcer::admit(Payer payer, RequestCost cost) {
   for (const Resource resource : meta::kQosResources) {
     if (cost.of(resource) == 0) continue;
     AccountPtr& account = accounts_[{payer, resource}];
@@ -103,7 +103,7 @@ Task<Result<void>> Enforcer::admit(Payer payer, RequestCost cost, bool has_gate)
     account->used_at = env_.now();
     account->needs_report = true;
     const u64 amount = cost.of(resource, account->status.layout);
-    if (has_gate && !account->status.overdrawn)
+    if (!account->status.overdrawn)
       account->unreported += amount;
     else if (is_limited(*account) && !co_await wait_for_credit(account, static_cast<i64>(amount)))
       co_return fail(Errc::overloaded, "this client exceeds a QoS rule: see `claudefs qos list`");

@@ -17,8 +17,8 @@ class Enforcer {
   bool is_active() const { return active_; }
   u64 version() const { return version_; }
   const std::shared_ptr<Floors>& floors() const { return floors_; }
-  // `has_gate`: the client can request credit. Errors: overloaded, after which clients retry.
-  runtime::Task<Result<void>> admit(Payer payer, RequestCost cost, bool has_gate);
+  // Errors: overloaded, after which clients retry.
+  runtime::Task<Result<void>> admit(Payer payer, RequestCost cost);
   void stop();
 
  private:

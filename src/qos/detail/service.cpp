@@ -185,14 +185,13 @@ class ServiceImpl final : public Service {
     const RequestCost cost = cost_of(request, parts_.shards);
     const std::optional<Payer> payer = connections_.payer_of(request, cost.session);
     if (!payer) co_return co_await (*next)(std::move(request)).result();
-    const bool has_gate = connections_.has_gate(request);
     const bool reads_strip =
         request.method == data::ShardRead::kMethod || request.method == data::ShardReadMany::kMethod;
-    co_await enforcer_.admit(*payer, cost, has_gate);
+    co_await enforcer_.admit(*payer, cost);
     net::Reply reply = co_await (*next)(std::move(request));
     // A read that may be trimmed has paid only for its part, because its length was not known.
     if (reads_strip && reply.payload.size() > cost.read)
-      co_await enforcer_.admit(*payer, {.read = reply.payload.size() - cost.read}, has_gate);
+      co_await enforcer_.admit(*payer, {.read = reply.payload.size() - cost.read});
     co_return reply;
   }
 
