@@ -32,7 +32,6 @@ struct Argument {
   Argument in(std::string_view name) const { return with(&Argument::unit, name); }
   Argument command_only() const { return with(&Argument::in_request, false); }
   Argument request_only() const { return with(&Argument::in_command, false); }
-  Argument not_for_tenants() const { return with(&Argument::for_tenants, false); }
   // Without it, the act is wider, and what it deletes or exposes cannot be taken back. A request therefore
   // fails if it is empty, or misplaced in the query.
   Argument restricts() const { return with(&Argument::is_restriction, true); }

@@ -13,16 +13,14 @@ constexpr std::size_t kMaxNameBytes = 255;
 constexpr std::size_t kMaxThreadsPerInterval = 8192;  // further ones count towards no job
 constexpr runtime::Duration kMountExpiry = kReportInterval * 3 / 2;
 constexpr runtime::Duration kVolumeExpiry = std::chrono::hours(1);
-constexpr u32 kFirstFormatWithReports = 3;
 
 // Mounts of a volume choose the same node, so the number of series does not multiply by that of the nodes.
 std::string collector_address(const cluster::ClusterMap& map, u64 choice) {
   for (std::size_t step = 0; step < map.nodes.size(); ++step) {
     const std::size_t i = (choice + step) % map.nodes.size();
-    const bool is_older = i >= map.formats.size() || map.formats[i].reads < kFirstFormatWithReports;
-    if (map.nodes[i].state == cluster::NodeState::up && !is_older) return map.nodes[i].address;
+    if (map.nodes[i].state == cluster::NodeState::up) return map.nodes[i].address;
   }
-  // The map may be older than an upgrade. A node that does not know the method ignores the report.
+  // The map may be out of date.
   return map.nodes.empty() ? "" : map.nodes[choice % map.nodes.size()].address;
 }
 

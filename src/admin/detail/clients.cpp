@@ -18,6 +18,7 @@ using namespace std::chrono_literals;
 using meta::AskSessions;
 namespace {
 
+// Nodes up to 0.4.0 still admit clients before 0.3.0, which do not name their release.
 std::string shown_release(const net::ConnectionInfo& peer) {
   return peer.release.empty() ? "<0.3.0" : peer.release;
 }
@@ -196,11 +197,9 @@ runtime::Task<Result<std::vector<meta::EnrolledClient>>> list_enrolled(cluster::
   std::vector<meta::EnrolledClient> out;
   for (bool end = false; !end;) {
     const meta::ListClients ask{out.empty() ? 0 : out.back().id};
-    const auto page = co_await router.call(ShardId{0}, ask).result();
-    if (!page && page.error().code == Errc::unsupported) break;  // an older release leads: there are none
-    if (!page) co_return fail(page.error());
-    end = page->end;
-    out.insert(out.end(), page->clients.begin(), page->clients.end());
+    const auto page = co_await router.call(ShardId{0}, ask);
+    end = page.end;
+    out.insert(out.end(), page.clients.begin(), page.clients.end());
   }
   co_return out;
 }

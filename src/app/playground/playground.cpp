@@ -22,7 +22,6 @@
 #include "manage/local/mount_table.h"
 #include "manage/reports/json_text.h"
 #include "manage/reports/text.h"
-#include "manage/reports/upgrade_report.h"
 #include "meta/operations.h"
 #include "store/superblock.h"
 
@@ -59,8 +58,7 @@ runtime::Task<Result<void>> ask_every_shard(runtime::Reactor& reactor, cluster::
   co_await cluster.router->refresh();
   for (u16 shard = 0; shard < spec.shards; ++shard)
     co_await cluster.router->call(ShardId{shard}, meta::ShardUsage());
-  cluster::ClusterMap map = cluster.router->map();
-  if (is_new) co_await ask_formats(*cluster.rpc, map);
+  const cluster::ClusterMap map = cluster.router->map();
   co_await cluster.rpc->stop();
   if (is_new && cluster::formats_of(map).level < store::kNewestFormat)
     co_return fail(Errc::unavailable, "its nodes have not agreed on their format");

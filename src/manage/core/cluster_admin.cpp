@@ -6,7 +6,6 @@
 #include <fmt/ranges.h>
 #include <nlohmann/json.hpp>
 
-#include "manage/reports/upgrade_report.h"
 #include "meta/level.h"
 #include "node/backup_guard.h"
 #include "store/superblock.h"
@@ -77,13 +76,11 @@ nlohmann::json fsck_json(const data::FsckReport& report) {
 
 runtime::Task<Result<cluster::Formats>> ask_level(admin::Cluster cluster) {
   co_await cluster.router.refresh();
-  cluster::ClusterMap map = cluster.router.map();
-  co_await ask_formats(cluster.rpc, map);
-  co_return cluster::formats_of(map, store::kNewestFormat);
+  co_return cluster::formats_of(cluster.router.map(), store::kNewestFormat);
 }
 
 runtime::Task<Result<void>> finish_upgrade(admin::Cluster cluster, cluster::Formats& formats) {
-  // Ask the nodes first: a leader of the first release does not know the request.
+  // The request needs a leader, so name missing nodes first.
   co_await check_ready(formats);
   for (const runtime::Instant until = cluster.env.now() + kSwitchWithin;;) {
     // Another node may have taken the lead without knowing that the operator asked.

@@ -85,17 +85,6 @@ runtime::Task<Result<void>> find_missing_exports(client::FileSystem& files, std:
   co_return Result<void>();
 }
 
-runtime::Task<Result<void>> store_export(cluster::Router& router, meta::SetExport set) {
-  co_await router.call(ShardId{0}, set);
-  if (set.options == meta::ExportOptions()) co_return Result<void>();
-  // A leader of an older release ignores the options.
-  const meta::Exports now = co_await router.call(ShardId{0}, meta::ListExports());
-  if (!now.options.empty()) co_return Result<void>();
-  co_return fail(Errc::unsupported,
-                 "exported, but without --client-ports, --ro-to, --anon-uid and --anon-gid: "
-                 "repeat the command when all nodes are upgraded");
-}
-
 nlohmann::json export_json(const meta::Exports& exports, std::size_t index) {
   const meta::Export& one = exports.all[index];
   const meta::ExportOptions options = exports.options_of(index);

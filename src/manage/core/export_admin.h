@@ -29,7 +29,6 @@ runtime::Task<Result<void>> check_export_directory(client::FileSystem& files, st
 // Adds the paths of exports whose directory is known to be gone.
 runtime::Task<Result<void>> find_missing_exports(client::FileSystem& files, std::vector<meta::Export> exports,
                                                  std::set<std::string>* missing);
-runtime::Task<Result<void>> store_export(cluster::Router& router, meta::SetExport set);
 nlohmann::json export_json(const meta::Exports& exports, std::size_t index);
 
 }  // namespace claudefs::manage

@@ -112,6 +112,7 @@ Task<Result<void>> KeyAdmin::wait_for_reencryption() {
   }
 }
 
+// Nodes up to 0.4.0 still admit clients before 0.3.0.
 Task<Result<void>> KeyAdmin::check_client_releases() {
   co_await check_key_replies(co_await status(false), "Nothing was changed: all nodes must be up");
   for (const std::string& address : addresses_) {

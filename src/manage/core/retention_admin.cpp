@@ -3,10 +3,7 @@
 namespace claudefs::manage {
 
 runtime::Task<Result<RetentionOfVolumes>> read_retention_policies(cluster::Router& router) {
-  const auto listed = co_await router.call(ShardId{0}, meta::ListRetention()).result();
-  // A server of an older release does not know the request, and retains nothing.
-  if (!listed && listed.error().code != Errc::unsupported) co_return fail(listed.error());
-  co_return listed.value_or(meta::ListRetention::Reply()).volumes;
+  co_return (co_await router.call(ShardId{0}, meta::ListRetention())).volumes;
 }
 
 runtime::Task<Result<RetentionOfVolumes>> count_retained(cluster::Router& router) {

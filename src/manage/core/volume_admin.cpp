@@ -51,18 +51,14 @@ runtime::Task<Result<InfoOfVolumes>> read_policies(cluster::Router& router) {
   InfoOfVolumes out;
   const meta::ReadRedundancyReply redundancies = co_await router.call(ShardId{0}, meta::ReadRedundancy());
   for (const auto& row : redundancies.rows) out[row.volume].redundancy = row.redundancy;
-  const auto tiers = co_await router.call(ShardId{0}, meta::ReadTierPolicies()).result();
-  // A server of an older release does not know the question, and has no such policies.
-  if (!tiers && tiers.error().code != Errc::unsupported) co_return fail(tiers.error());
-  if (tiers)
-    for (const auto& row : tiers->rows) out[row.volume].tier = row.policy;
-  const auto caches = co_await router.call(ShardId{0}, meta::ReadCachePolicies()).result();
-  if (!caches && caches.error().code != Errc::unsupported) co_return fail(caches.error());
-  if (caches)
-    for (const auto& [volume, policy] : caches->rows) {
-      out[volume].cache = policy;
-      out[volume].tier.use = meta::TierUse::off;
-    }
+  const auto tiers = co_await router.call(ShardId{0}, meta::ReadTierPolicies());
+  for (const auto& row : tiers.rows) out[row.volume].tier = row.policy;
+  const auto caches = co_await router.call(ShardId{0}, meta::ReadCachePolicies());
+  for (const auto& [volume, policy] : caches.rows) {
+    out[volume].cache = policy;
+    out[volume].tier.use = meta::TierUse::off;
+  }
+  // A server up to 0.4.0 does not know this question, and has no such policies.
   const auto page_caches = co_await router.call(ShardId{0}, meta::ListPageCachePolicies()).result();
   if (!page_caches && page_caches.error().code != Errc::unsupported) co_return fail(page_caches.error());
   if (page_caches)

@@ -9,12 +9,6 @@
 namespace claudefs::manage {
 namespace {
 
-// A server of 0.1.0 ignores this policy, and refuses nothing.
-Result<void> check_names_taken(const meta::PolicyChange& asked, const meta::Volume& volume) {
-  if (asked.names.value_or(volume.policy.names) == volume.policy.names) return {};
-  return fail(Errc::unsupported, meta::kNamesNeedUpgrade);
-}
-
 // All but `change` and `retention`. Those that depend on the cluster's state, and so fail most often, are
 // first.
 runtime::Task<Result<void>> send_single_policies(VolumeAdmin admin, meta::Volume volume,
@@ -38,7 +32,6 @@ runtime::Task<Result<void>> send_single_policies(VolumeAdmin admin, meta::Volume
 }
 
 runtime::Task<Result<void>> finish_new_volume(VolumeAdmin admin, meta::Volume volume, meta::PolicySet set) {
-  co_await check_names_taken(set.change, volume);
   co_await send_single_policies(admin, volume, set);
   // Last, because it keeps the volume from being deleted.
   if (set.retention)
@@ -68,7 +61,8 @@ runtime::Task<Result<void>> set_policies_stepwise(VolumeAdmin admin, meta::Volum
   if (set.retention)
     co_await admin.router.call(ShardId{0}, meta::SetRetentionPolicy(volume.id, *set.retention));
   // Last, so that a command that fails leaves encryption and the trash as they were.
-  co_return check_names_taken(set.change, co_await admin.files.set_volume(volume.name, set.change));
+  co_await admin.files.set_volume(volume.name, set.change);
+  co_return Result<void>();
 }
 
 }  // namespace claudefs::manage

@@ -91,7 +91,7 @@ Reply check_and_store_export(Context* context, Call call) {
       if (one.volume == set.to.volume && one.directory == set.to.directory)
         co_return fail(Errc::exists,
                        fmt::format("{} is exported already: edit that export", access::nfs::path_of(one)));
-  co_await store_export(context->router, set);
+  co_await context->router.call(ShardId{0}, set);
   const std::string security = text_of(call, "sec"), best = security.substr(0, security.find_first_of(",:"));
   context->show(fmt::format("mount -t nfs {}HOST:{} /mnt        # HOST: any NFS gateway\n",
                             security == "sys" ? "" : "-o sec=" + best + " ", access::nfs::path_of(set.to)));

@@ -33,7 +33,7 @@ std::string load_table(const char* title, std::span<const admin::LoadRow> rows) 
 }  // namespace
 
 std::string load_summary(const admin::LoadRow& row) {
-  if (row.operations == 0) return "no activity reported (clients older than 0.3.0 report none)";
+  if (row.operations == 0) return "no activity reported";
   return fmt::format("{} operations/s, read {}, write {}, mean latency {}", format_rate(row.operations),
                      throughput_text(row.read_bytes), throughput_text(row.written_bytes), latency_text(row));
 }

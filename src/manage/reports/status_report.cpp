@@ -14,7 +14,6 @@
 #include "manage/reports/feature_report.h"
 #include "manage/reports/status_alerts.h"
 #include "manage/reports/text.h"
-#include "manage/reports/upgrade_report.h"
 #include "manage/soft_quota_alerts.h"
 #include "meta/quota.h"
 #include "meta/redundancy.h"
@@ -264,7 +263,6 @@ runtime::Task<Result<StatusReport>> ask_status(runtime::Env& env, net::Client& r
   report.map = router.map();
   for (cluster::NodeView& node : report.map.nodes)  // the disk is sound
     if (node.stats.disk_fault == cluster::kDrains) node.stats.disk_fault.clear();
-  co_await ask_formats(rpc, report.map);
   const std::vector<NodeId> up = report.map.up();
   co_await ask_descriptions(env, rpc, report);
   std::vector<runtime::Task<Result<ShardFigures>>> asks;

@@ -7,8 +7,6 @@
 namespace claudefs::manage {
 namespace {
 
-using namespace std::chrono_literals;
-
 std::vector<u16> numbers(const std::vector<NodeId>& nodes) {
   std::vector<u16> out;
   for (const NodeId node : nodes) out.push_back(node.value);
@@ -16,14 +14,6 @@ std::vector<u16> numbers(const std::vector<NodeId>& nodes) {
 }
 
 }  // namespace
-
-runtime::Task<void> ask_formats(net::Client& rpc, cluster::ClusterMap& map) {
-  for (std::size_t i = 0; i < map.nodes.size() && map.formats.empty(); ++i) {
-    if (map.nodes[i].state != cluster::NodeState::up) continue;
-    const auto reply = co_await net::call(rpc, map.nodes[i].address, cluster::GetMap(), 2s).result();
-    if (reply && reply->message.formats.size() == map.nodes.size()) map.formats = reply->message.formats;
-  }
-}
 
 std::string level_text(const cluster::Formats& formats) {
   std::string out = std::to_string(formats.level);

@@ -24,7 +24,7 @@ function Busiest({
       <Table
         rows={rows}
         rowKey={(row) => row.name}
-        empty="No activity reported. Clients older than 0.3.0 report none."
+        empty="No activity reported."
         sort={{
           [name]: "name",
           "Operations/s": "operations_per_second",
