@@ -10,7 +10,7 @@ from collections import Counter
 from pathlib import Path
 
 import test_grow
-from lib import IS_ROOT, Playground, Skip, check, claudefs, enter_own_network, free_ports, must, noise, wait_for
+from lib import IS_ROOT, Playground, Skip, check, claudefs, enter_own_network, must, noise, wait_for
 from test_backup_policies import has_content
 from tier_steps import MockBucket
 
@@ -100,7 +100,7 @@ def grow(work):
     pg.wait_level()
     files = write(pg.mount, "stream", 96 * MIB) | write(pg.mount, "short", 300_000)
     check(strip_bytes(pg) > 1.5 * 96 * MIB, "11 nodes do not write 4+2")
-    must([claudefs(), "cluster", "add-node", "--address", f"127.0.0.1:{free_ports(1)[0]}", "--cluster", pg.cluster_file])
+    must([claudefs(), "cluster", "add-node", "--address", test_grow.free_address(), "--cluster", pg.cluster_file])
     twelfth, announced = test_grow.start(pg, 12), [0]
 
     def is_wide():

@@ -1,17 +1,12 @@
 #include "data/data_keys.h"
 
 #include "cluster/ask_shards.h"
-#include "data/active_epoch.h"
 #include "data/detail/keys/records.h"
 
 namespace claudefs::data {
 
 using namespace std::chrono_literals;
 using runtime::Task;
-
-KeyEpoch active_key_epoch(const meta::ReadContext& state) {
-  return state.load<EpochsRecord>(kEpochsKey).value_or(EpochsRecord()).active;
-}
 
 Task<Result<KeyEpoch>> rotate_data_key(runtime::Env& env, cluster::Router& router) {
   AddKeyEpoch add;
