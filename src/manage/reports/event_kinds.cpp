@@ -11,7 +11,7 @@ namespace {
 // clang-format off
 constexpr std::string_view kEventKinds[] = {
     "backup_damaged", "backup_failing", "backup_incomplete", "backup_keys_missing", "backup_stale",
-    "begun_twice", "cache_over_size", "client_lacks_data_key", "client_path_off", "clock_skew",
+    "begun_twice", "cache_over_size", "client_path_off", "clock_skew",
     "cluster_full", "credential_expired", "credential_expiring",
     "data_at_risk", "data_degraded", "data_loss", "data_unreadable", "delivery_failing", "disk_failed",
     "disk_full", "drain_ended", "drain_started",
