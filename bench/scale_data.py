@@ -67,6 +67,7 @@ def shared_file(work: str) -> Figures:
     cluster, gibibytes = Cluster(work, nodes=1, reactors=8, shards=16), 16
     job = cluster.mount()
     write_noise(f"{job}/unit", 16)
+    time.sleep(15)  # if its tail is inline, that is consolidated now, and not in each copy
     with cluster.meter() as commits, open(f"{job}/unit", "rb") as unit, open(f"{job}/model", "wb") as model:
         for at in range(0, gibibytes << 30, 16 * MIB):
             if os.copy_file_range(unit.fileno(), model.fileno(), 16 * MIB, 0, at) != 16 * MIB:
