@@ -123,7 +123,7 @@ class Tables(unittest.TestCase):
         TABLES["main"](["--trial", str(self.root / "copy"), "--rounds=1"])
         self.assertEqual(self.changed(), set())
         self.assertEqual(self.changed(self.root / "copy"),
-                         set(self.before) - {"counts at scale", "projection", "ceilings"})
+                         set(self.before) - {"counts at scale", "projection", "projection of large files", "ceilings"})
 
     def test_bad_options_are_refused_before_anything_runs(self):
         for words in (["--rounds=2"], ["nothing"], ["--trial", str(self.root)], ["--previous", str(self.root)],
