@@ -34,13 +34,6 @@ class Metric(NamedTuple):
     row: list[str]
 
 
-def unit_of(name: str) -> str:
-    if name.endswith("_timestamp_seconds"):
-        return "seconds since 1970"
-    found = re.search(r"_(bytes|seconds)(_total)?$", name)
-    return found[1] if found else "number"
-
-
 def metrics() -> tuple[dict[str, Metric], list[str]]:
     """The metrics by name, and the problems of reading them."""
     out: dict[str, Metric] = {}
@@ -59,7 +52,7 @@ def metrics() -> tuple[dict[str, Metric], list[str]]:
                 break
             name, text = arguments[0][0].text, arguments[1][0].text.rstrip(".")
             text = text[0].lower() + text[1:] if text[1:2].islower() else text
-            out[name] = Metric(table, [f"`{name}`", kind, unit_of(name), text])
+            out[name] = Metric(table, [f"`{name}`", kind, text])
         problems += [f"{relative(file)}:{token.line}: tools/manual/metrics.py does not see how {token.text} is added"
                      for token in tokens
                      if token.kind == "string" and NAME.fullmatch(token.text) and token.text not in out]
