@@ -1,4 +1,5 @@
 """`purge` (docs/purge.md). With a period of a second, every file is due unless it was read, which counts for a day."""
+import contextlib
 import json
 
 from product.feature import Feature, assume
@@ -17,6 +18,15 @@ def pick_directory(world, pick):
     path = pick(["", "", *volume.root.paths(DIRECTORY)])
     assume(volume.root.find(path).paths(FILE) and not volume.site.broken)
     return volume, path, how
+
+
+@contextlib.contextmanager
+def accepted_path(world, volume, path, how):
+    """Like spelled(), but a path through a symbolic link in a volume must be refused, and the plain one is used."""
+    with spelled(world, volume, path, how) as where:
+        if how == "link":
+            world.refused(volume.site, "purge", where, "--unused", "1s", "--delete", "--trust-atime")
+        yield volume.at(path) if how == "link" else where
 
 
 def is_exported(world, volume):
@@ -39,7 +49,7 @@ def run_purge(world, volume, path, where, *options):
 def spare_recent(world, pick):
     """No file is a day old, whatever its mtime says. Where reads may leave no trace, the command is refused."""
     volume, path, how = pick_directory(world, pick)
-    with spelled(world, volume, path, how) as where:
+    with accepted_path(world, volume, path, how) as where:
         if volume.twin or is_exported(world, volume):
             world.refused(volume.site, "purge", where, "--unused", "1s", "--delete",
                           *["--trust-atime"] * bool(volume.twin))
@@ -83,7 +93,7 @@ def delete_unused(world, pick):
         gone.update(named)
         require(gone >= due or gone - due or not is_sure, TRUTH, "`purge` leaves a due file", sorted(due - gone))
 
-    with spelled(world, volume, path, how) as where:
+    with accepted_path(world, volume, path, how) as where:
         eventually(lambda: delete(where), 90)
     require(gone <= due, DELETION, "`purge` deletes a file that must stay", sorted(gone - due))
     linked = {node for node in files if root.links(node) > 1}
