@@ -41,7 +41,7 @@ def run(context):
 
     pg.kill(1)
     with socket.create_server(("127.0.0.2", port)):
-        pg.start(1)
+        pg.start(1)  # returns once the main address accepts, which is before the node tries the others
+        log = Path(pg.node_directory(1), "log")
+        wait_for(lambda: "an extra address is not used" in log.read_text(), 60, "the warning of the missing address")
     check(Path(plain, "file").read_bytes() == noise("file", 8 * MIB), "the file has other bytes")
-    log = Path(pg.node_directory(1), "log").read_text()
-    check("an extra address is not used" in log, "the node does not say that it lacks an address")
