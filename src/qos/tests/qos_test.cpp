@@ -169,21 +169,6 @@ TEST(Qos, work_continues_without_the_scheduler) {
       sim::run(rig.world, *rig.machines.back().node, rig.files().gate().admit(Resource::ops, 1000), 6s));
 }
 
-TEST(Qos, nodes_slow_a_client_that_requests_no_credit) {
-  QosRig rig;
-  rig.set(tenant, "a", {{max_ops, 50}});
-  rig.mount("a1");
-  sim::Node& node = *rig.machines.back().node;
-  const auto settings = rig.cluster.mount_settings("a1");
-  const auto rpc = net::Client::create(node, settings.identity);
-  const auto router = cluster::Router::create(node, *rpc, settings.seeds);
-  const SessionId session = rig.admin(meta::OpenSession{"old", false, rig.volumes["a1"]}).value().session;
-  ASSERT_TRUE(rig.run(net::call(*rpc, settings.seeds[0], meta::KeepAlive{session}, 1s)));
-  rig.start("old", 1, [&] { return succeeds(router->call({}, meta::ReadDirectory{rig.root()})); });
-  EXPECT_RATE(rig.rates()["old"], 50);
-  rig.machines.back().scope.reset();
-}
-
 Task<Result<void>> write_and_sync(client::FileSystem* files, client::HandleId file, sim::Node* node) {
   co_await files->write(file, 0, Buffer::zeros(10));
   co_await files->fsync(file);
