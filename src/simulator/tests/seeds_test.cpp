@@ -30,37 +30,45 @@ class Seeds : public ::testing::Test {
   }
 };
 
-Report expect_good(const Plan& plan) {
+constexpr u64 kTooFewOperations = 10;
+
+Report expect_no_violation(const Plan& plan) {
   Report report = run(plan);
   EXPECT_TRUE(report.violations.empty()) << text_of(plan, report);
-  EXPECT_GT(report.operations, 10u);
   // ./check repeats this line in its summary.
   if (!report.namespace_unjudged.empty())
     fmt::print("not judged to the end: seed {}: {}\n", plan.seed, report.namespace_unjudged);
   return report;
 }
 
+Report expect_good(const Plan& plan) {
+  Report report = expect_no_violation(plan);
+  EXPECT_GT(report.operations, kTooFewOperations) << plan.to_string();
+  return report;
+}
+
 // A seed's course changes with the code. So further seeds follow these plans, until runs that were judged to
-// the end have reached each of the probes, which mark the circumstances of the bugs.
+// the end have reached each of the probes, which mark the circumstances of the bugs. A further seed may draw
+// a plan with hardly any operations; its probes do not count.
 void expect_reached(const std::vector<Plan>& plans, std::set<std::string> probes,
                     Plan (*draw)(u64) = draw_plan) {
   constexpr u64 kFurtherSeedsMax = 40;
-  const auto judge = [&probes](const Plan& plan) {
+  const auto judge = [&probes](const Plan& plan, Report (*check)(const Plan&)) {
 #ifdef CLAUDEFS_MUTANTS
     std::map<std::string_view, u64> before;  // the counts are those of the process
     for (const Probe* probe : Probe::all()) before[probe->name()] = probe->hits();
-    const Report report = expect_good(plan);
-    if (report.namespace_unjudged.empty())
+    const Report report = check(plan);
+    if (report.namespace_unjudged.empty() && report.operations > kTooFewOperations)
       std::erase_if(probes,
                     [&](const std::string& name) { return report.probes.at(name) > before.at(name); });
 #else
-    expect_good(plan);
+    check(plan);
     probes.clear();  // this build has none
 #endif
   };
-  for (const Plan& plan : plans) judge(plan);
+  for (const Plan& plan : plans) judge(plan, expect_good);
   for (u64 seed = 1; seed <= kFurtherSeedsMax && !probes.empty(); ++seed)
-    judge(draw(plans.back().seed + seed));
+    judge(draw(plans.back().seed + seed), expect_no_violation);
   EXPECT_TRUE(probes.empty()) << fmt::format("never reached: {}", fmt::join(probes, ", "));
 }
 
