@@ -51,6 +51,8 @@ class ApplyContext : public ReadContext {
   virtual InodeId given_inode() const { return {}; }
   // True if the session has set aside quota for what this command makes (meta/allowance.h).
   virtual bool uses_allowance() const { return false; }
+  // True if a program waits to hear whether there is room for what this command writes (meta/timed_write.h).
+  virtual bool is_awaited() const { return false; }
   // False where a client runs a step: it keeps no sums of quotas and usage, and no references to chunks.
   virtual bool keeps_accounts() const { return true; }
   // 1, 2, 3, ... a counter of this shard.

@@ -31,6 +31,7 @@ inline constexpr u32 kSiteGuardsLevel =
 inline constexpr u32 kSnapshotLimitLevel = 4;  // limits on the space of snapshots
 
 // Release 0.5.0.
+inline constexpr u32 kAwaitedWriteLevel = 5;     // TimedWrite::is_awaited
 inline constexpr u32 kBriefPinLevel = 5;         // PinChunksBriefly
 inline constexpr u32 kExpiryLevel = 5;           // reports of credentials that expire
 inline constexpr u32 kInlineRegionLevel = 5;     // inline data is queued by region

@@ -13,9 +13,11 @@ struct TimedWrite : CommitWrite {
   bool set_aside = false;
   std::optional<u32> writer = {};  // the last user who wrote, for the change feed
   bool shared = false;  // buffered under a range lease, so later writes of others may have been committed
+  // No program has been told that these bytes are written, so even a limit that was just set refuses them.
+  bool is_awaited = false;
   static auto fields(auto& self) {
     return join_fields(CommitWrite::fields(self),
-                       field_list(self.changed, self.set_aside, self.writer, self.shared));
+                       field_list(self.changed, self.set_aside, self.writer, self.shared, self.is_awaited));
   }
 };
 

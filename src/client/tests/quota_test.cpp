@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "client/tests/shared_cluster.h"
+#include "meta/levels.h"
 
 namespace claudefs::client::testing {
 namespace {
@@ -221,6 +222,46 @@ TEST_P(QuotaTest, bytes_from_before_a_limit_are_kept_however_late_their_commit_i
   EXPECT_EQ(cluster.run(b, b.fs->get_attributes(file.inode.id))->size, 300'000u);
   EXPECT_GE(used().bytes, 300'000);
   EXPECT_EQ(write(a, file.handle, 300'000, 100'000), Errc::quota_exceeded);
+}
+
+// These commits have no reservation, and come in the seconds in which a shard still admits earlier bytes.
+TEST_P(QuotaTest, a_new_limit_binds_copies_and_writes_without_a_lease) {
+  ask(meta::SetLevel{meta::kAwaitedWriteLevel});
+  const Opened source = create(a, "source", kBob), file = create(a, "f", kAlice);
+  ASSERT_EQ(write(a, source.handle, 0, 300'000), Errc::ok);
+  ASSERT_EQ(fsync(a, source.handle), Errc::ok);
+  limit(100'000);
+  const auto copied = cluster.run(a, a.fs->copy_range({source.handle, 0, file.handle, 0, 300'000}));
+  ASSERT_FALSE(copied.has_value());
+  EXPECT_EQ(copied.error().code, Errc::quota_exceeded);
+
+  OpenFlags flags;
+  flags.write = true;
+  const HandleId there = cluster.run(b, b.fs->open(file.inode.id, flags)).value().handle;
+  for (int turn = 0; turn < 2; ++turn) {
+    ASSERT_EQ(write(a, file.handle, 0, 1000, 'a', true), Errc::ok);
+    ASSERT_EQ(write(b, there, 0, 1000, 'b', true), Errc::ok);
+  }
+  EXPECT_EQ(write(a, file.handle, 0, 300'000, 'a', true), Errc::quota_exceeded);
+  EXPECT_EQ(fsync(a, file.handle), Errc::ok);
+  EXPECT_EQ(fsync(b, there), Errc::ok);
+  EXPECT_EQ(used().bytes, 4096);
+}
+
+TEST_P(QuotaTest, a_new_limit_keeps_earlier_stores_to_a_mapping_without_a_lease) {
+  ask(meta::SetLevel{meta::kAwaitedWriteLevel});
+  const Opened file = create(a, "f", kAlice);
+  ASSERT_TRUE(cluster.run(a, a.fs->set_attributes(file.inode.id, {.size = 1_MiB})));
+  const HandleId there = cluster.run(b, b.fs->open(file.inode.id, {.write = true})).value().handle;
+  for (int turn = 0; turn < 2; ++turn) {
+    ASSERT_EQ(write(a, file.handle, 0, 1000, 'a', true), Errc::ok);
+    ASSERT_EQ(write(b, there, 0, 1000, 'b', true), Errc::ok);
+  }
+  limit(100'000);
+  const CachedWrite stores{file.handle, 0, Buffer::adopt(std::string(300'000, 'm')), Buffer::zeros(300'000)};
+  EXPECT_TRUE(cluster.run(a, a.fs->caching().write_back(stores)));
+  EXPECT_EQ(fsync(a, file.handle), Errc::ok);
+  EXPECT_GT(used().bytes, 300'000);
 }
 
 // While the write waits for room in the quota, its session ends and another client writes.

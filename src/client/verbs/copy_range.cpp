@@ -53,6 +53,7 @@ Task<Result<u64>> refer(State& state, FilePtr source, FilePtr target, u64 from, 
   meta::TimedWrite commit;
   commit.inode = target->id();
   commit.writer = state.files.writer_of(handle);
+  commit.is_awaited = true;
   for (const meta::Extent& extent : got.extents)
     commit.extents.push_back(moved_part(extent, from, end, from, to));
   const std::optional<meta::Hlc> until = co_await pin_chunks(&state.session, commit.extents);

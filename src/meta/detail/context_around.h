@@ -27,6 +27,7 @@ class ContextAround : public ApplyContext {
     return inner_.lacks(subject, need);
   }
   bool uses_allowance() const override { return inner_.uses_allowance(); }
+  bool is_awaited() const override { return inner_.is_awaited(); }
   bool keeps_accounts() const override { return inner_.keeps_accounts(); }
   InodeId given_inode() const override { return inner_.given_inode(); }
   void note_new_directory(InodeId directory) override { inner_.note_new_directory(directory); }

@@ -250,7 +250,8 @@ void charge(ApplyContext& context, InodeId inode, const Charge& before, const Ch
   const Uses changes = difference(context, before, after);
   for (const auto& [subject, use] : changes) {
     // The session may have made its reserve before this subject had a limit.
-    const bool unaware = taken_before && std::ranges::find(reserved, subject) == reserved.end();
+    const bool unaware =
+        taken_before && !context.is_awaited() && std::ranges::find(reserved, subject) == reserved.end();
     change_use(context, subject, use, true, unaware);
   }
   add_to_recount(context, inode, changes);

@@ -7,6 +7,7 @@
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
 #include "meta/level.h"
+#include "meta/levels.h"
 #include "meta/ops/ops.h"
 #include "meta/retention/checks.h"
 
@@ -114,15 +115,27 @@ class SetAsideContext final : public ContextAround {
   bool uses_allowance() const override { return true; }
 };
 
+class AwaitedContext final : public ContextAround {
+ public:
+  using ContextAround::ContextAround;
+  bool is_awaited() const override {
+    return level_of(*this) >= kAwaitedWriteLevel && !CFS_MUTANT(meta_quota_excuses_new_writes);
+  }
+};
+
 Result<InodeReply> apply_timed_write(ApplyContext& context, const TimedWrite& op) {
   const bool stamps_anew = CFS_MUTANT(meta_write_changes_when_applied);
   const std::optional<Time> changed = stamps_anew ? std::nullopt : op.changed;
   const std::optional<u32> writer =
       op.writer == 0 && is_squashed(context.request().session) ? kNobody : op.writer;
   const WriteSource source = op.shared ? WriteSource::range_lease : WriteSource::client;
-  if (!op.set_aside) return commit(context, op, source, changed, writer);
-  SetAsideContext set_aside(context);
-  return commit(set_aside, op, source, changed, writer);
+  if (op.set_aside) {
+    SetAsideContext set_aside(context);
+    return commit(set_aside, op, source, changed, writer);
+  }
+  if (!op.is_awaited) return commit(context, op, source, changed, writer);
+  AwaitedContext awaited(context);
+  return commit(awaited, op, source, changed, writer);
 }
 
 Result<RewriteContents::Reply> apply_rewrite_contents(ApplyContext& context, const RewriteContents& op) {

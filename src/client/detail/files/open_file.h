@@ -114,6 +114,7 @@ struct OpenFile {
     bool replayed = false;  // a replay has taken over what the last write-back was to commit
     BufferRequest request;
     bool is_one_write = false;  // `flushing` is a write that waits for its commit; not shown before that
+    bool is_of_pages = false;   // that write may be the writeback of a mapping, whose stores have succeeded
     CallId call;                // of that write
   } write_back;
 

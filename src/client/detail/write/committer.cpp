@@ -43,6 +43,7 @@ meta::TimedWrite commit_of(const OpenFile& file, const CommitPart& part, const d
   commit.writer = file.writer;
   commit.shared = file.range_lease.held && !file.write_back.is_one_write;
   commit.set_aside = file.quota.taken && !file.write_back.is_one_write;
+  commit.is_awaited = file.write_back.is_one_write && !file.write_back.is_of_pages;
   return commit;
 }
 

@@ -269,6 +269,7 @@ Task<Result<void>> WriteBack::write_through(Write write) {
     if (write.append) write.pieces.front().offset = files_.visible(*file).size;
     file->write_back.session = session_.id();
     file->write_back.is_one_write = true;
+    file->write_back.is_of_pages = write.is_cached && !CFS_MUTANT(client_quota_drops_mapped_stores);
     file->write_back.call = write.call;
     for (const DirtySet::Piece& piece : write.pieces)
       file->flushing.write(piece.offset, piece.data, write.append);
