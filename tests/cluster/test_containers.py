@@ -187,8 +187,10 @@ def squashed_root(pg, _):
     """What another user has brought into the caches stays closed to root."""
     where = pg.mount_again("squashed", options="root_squash")
     name = directory(pg.mount, "closed", USER, USER, 0o700).name
-    must(as_user(f"umask 22; echo x > {name}/f; cat {name}/f"), cwd=where)
-    denied(["cat", f"{name}/f"], where)
+    must(as_user("umask 0; mkdir open; echo x | tee f open/f; ln f open/link"), cwd=Path(where, name))
+    for script in ("cat f", "stat f", "cat open/f", "echo x > open/new"):
+        must(as_user("cat f open/f open/link"), cwd=Path(where, name))
+        denied(["sh", "-c", script], Path(where, name))
     pg.umount(where)
 
 

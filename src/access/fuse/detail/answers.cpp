@@ -5,6 +5,7 @@
 
 #include "access/fuse/detail/context.h"
 #include "access/fuse/detail/newer.h"
+#include "base/mutant.h"
 #include "client/loans.h"
 
 namespace claudefs::access::fuse::detail {
@@ -45,7 +46,8 @@ runtime::Duration give_name(const Context& context, InodeId parent, const std::s
                             const client::Inode& inode) {
   const bool is_directory = inode.type == client::FileType::directory;
   if (is_directory && !context.name_trust.directories) return runtime::Duration(0);
-  if (!context.renamed.may_cache_name(is_directory)) return context.options.entry_valid;
+  if (!context.renamed.may_cache_name(is_directory) || context.must_check_lookups_in(parent))
+    return context.options.entry_valid;
   return std::max(context.options.entry_valid, context.kernel.names().give(parent, name, inode.id));
 }
 
@@ -79,6 +81,14 @@ void record_attributes(Context& context, const Request& request, const Reply::At
 }
 
 }  // namespace
+
+bool Context::must_check_lookups_in(InodeId directory) const {
+  if ((!fs.options().squash_root && !options.speaks_for) || CFS_MUTANT(fuse_caches_private_names))
+    return false;
+  const std::optional<Ownership> ownership = ownership_of(directory);
+  return !ownership || (ownership->mode & 0111) != 0111 ||
+         (kernel.find(directory)->flags & meta::kHasAccessAcl) != 0;
+}
 
 fuse_attr attributes_of(const client::Inode& inode) {
   fuse_attr out{};
@@ -182,7 +192,7 @@ Reply entry_reply(const Context& context, InodeId parent, const std::string& nam
 }
 
 std::optional<Reply> absent_reply(const Context& context, InodeId parent, const std::string& name) {
-  if (!context.name_trust.absent) return std::nullopt;
+  if (!context.name_trust.absent || context.must_check_lookups_in(parent)) return std::nullopt;
   const runtime::Duration trusted = context.kernel.names().give(parent, name, InodeId{});
   if (trusted <= runtime::Duration(0)) return std::nullopt;
   const Validity entry = validity_of(trusted);

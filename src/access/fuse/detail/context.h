@@ -63,6 +63,8 @@ struct Context {
     const KernelInode* const known = kernel.find(inode);
     return known != nullptr ? known->permissions.last_given() : std::nullopt;
   }
+  // Linux lets a squashed user search any directory, and asks for no name that it has cached.
+  bool must_check_lookups_in(InodeId directory) const;
   bool doubts_permissions(InodeId inode) const {
     const KernelInode* const known = kernel.find(inode);
     return known != nullptr && known->permissions.are_in_doubt();

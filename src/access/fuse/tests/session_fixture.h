@@ -25,7 +25,7 @@ class FuseSessionTest : public ::testing::Test {
     fs_ = cluster_.mount(node_);
     ASSERT_TRUE(sim::run(world_, node_, fs_->start()).value());
     SessionOptions options = options_;
-    options.entry_valid = options.attributes_valid = 1s;  // also without a lease
+    options.entry_valid = options.attributes_valid = valid_without_lease_;
     options.groups_of = [this](u32) {
       ++groups_asked_;
       return groups_;
@@ -162,6 +162,7 @@ class FuseSessionTest : public ::testing::Test {
   int groups_asked_ = 0;
   u32 killed_ = 0;  // a thread that is being killed
   SessionOptions options_;
+  runtime::Duration valid_without_lease_ = 1s;
   PageCache page_cache_ = PageCache::readers;
   PassthroughOptions passthrough_;
   Result<void> outcome_;
