@@ -75,20 +75,20 @@ class Cluster:
         lib.wait_for(is_reduced, 1200, "the end of recompression", 5)
         return seen[-1]
 
-    def mount(self, volume: str = "default") -> str:
+    def mount(self, volume: str = "default", *options: str) -> str:
         """Returns a directory on a new mount. It is not the root, whose shard is the main reactor's."""
         path = f"{self.work}/mount-{len(self.mounts)}"
         os.mkdir(path)
         self.run("mount", f"127.0.0.1:{self.ports[1]}/{volume}", path, "--cluster", self.file, "--no-trash",
-                 "-o", "dirty=256MiB", "--log-file", f"{path}.log")
+                 "-o", "dirty=256MiB", "--log-file", f"{path}.log", "--pid-file", f"{path}.pid", *options)
         self.mounts.append(path)
         os.makedirs(f"{path}/job", exist_ok=True)
         return f"{path}/job"
 
-    def remount(self) -> str:
+    def remount(self, *options: str) -> str:
         """Replaces the last mount by one that has nothing cached."""
         self.run("umount", self.mounts[-1])
-        return self.mount()
+        return self.mount("default", *options)
 
     def metrics(self, node: int) -> dict[str, float]:
         page = lib.metrics(f"127.0.0.1:{self.ports[node] + 1000}")

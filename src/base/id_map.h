@@ -1,11 +1,13 @@
-// A std::map by id with a direct-mapped index that grows with it. A request looks up its inodes many times,
-// in maps that may have a million entries.
+// A std::map by id with a direct-mapped index that grows with it. Where the order is not needed, an IdTable
+// is faster.
 #pragma once
 
 #include <map>
 #include <optional>
 #include <utility>
 #include <vector>
+
+#include "base/id_table.h"
 
 namespace claudefs {
 
@@ -17,7 +19,7 @@ class IdMap {
   using iterator = typename Map::iterator;
   using const_iterator = typename Map::const_iterator;
 
-  IdMap() = default;
+  explicit IdMap(RowObserver<Id>* observer = nullptr) : observer_(observer) {}
   IdMap(const IdMap&) = delete;
   IdMap& operator=(const IdMap&) = delete;
 
@@ -27,6 +29,7 @@ class IdMap {
   std::pair<iterator, bool> try_emplace(Id id) {
     if (const std::optional<iterator> at = recall(id)) return {*at, false};
     const std::pair<iterator, bool> placed = map_.try_emplace(id);
+    if (placed.second && observer_ != nullptr) observer_->on_insert(id);
     if (map_.size() > recent_.size()) recent_.assign(2 * recent_.size(), std::nullopt);
     slot_of(id) = {id, placed.first};
     return placed;
@@ -36,12 +39,15 @@ class IdMap {
 
   iterator erase(iterator at) {
     slot_of(at->first).reset();
+    if (observer_ != nullptr) observer_->on_erase(at->first);
     return map_.erase(at);
   }
   void erase(Id id) {
     if (const iterator at = find(id); at != end()) erase(at);
   }
   void clear() {
+    if (observer_ != nullptr)
+      for (const auto& [id, value] : map_) observer_->on_erase(id);
     recent_ = std::vector<Slot>(kMinSlots);
     map_.clear();
   }
@@ -76,6 +82,7 @@ class IdMap {
 
   mutable Map map_;  // so that a search of a constant map can remember an iterator
   mutable std::vector<Slot> recent_ = std::vector<Slot>(kMinSlots);
+  RowObserver<Id>* observer_;
 };
 
 }  // namespace claudefs

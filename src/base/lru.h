@@ -4,9 +4,11 @@
 
 #include <list>
 #include <map>
+#include <type_traits>
+#include <unordered_map>
 #include <utility>
 
-#include "base/ids.h"
+#include "base/id_table.h"
 
 namespace claudefs {
 
@@ -30,11 +32,11 @@ class Lru {
   void put(const Key& key, Value value, u64 cost) {
     if (cost > cost_max_) return erase(key);
     const auto [it, is_new] = index_.try_emplace(key);
-    order_.push_front({it, std::move(value), cost});
+    order_.push_front({&it->first, std::move(value), cost});
     cost_ += cost;
     if (!is_new) drop(it->second);
     it->second = order_.begin();
-    while (cost_ > cost_max_) erase_at(order_.back().in_index);
+    while (cost_ > cost_max_) erase_at(index_.find(*order_.back().key));
   }
   void erase(const Key& key) {
     if (const auto it = index_.find(key); it != index_.end()) erase_at(it);
@@ -49,9 +51,10 @@ class Lru {
  private:
   struct Entry;
   using Place = typename std::list<Entry>::iterator;
-  using Index = std::map<Key, Place>;
+  using Index = std::conditional_t<std::is_invocable_v<IdHash, Key>, std::unordered_map<Key, Place, IdHash>,
+                                   std::map<Key, Place>>;
   struct Entry {
-    typename Index::iterator in_index;
+    const Key* key;  // in the index
     Value value;
     u64 cost;
   };

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 
+#include "base/id_table.h"
 #include "client/types.h"
 #include "runtime/owner.h"
 #include "runtime/scope.h"
@@ -33,7 +34,7 @@ struct LoanUse {
   const std::string* name = nullptr;
   runtime::Duration name_valid{};
   u64 offset = 0, bytes = 0;  // read or written
-  bool is_write = false, fills_cache = false, is_short = false;
+  bool is_write = false, fills_cache = false, is_short = false, is_cold_lookup = false;
 };
 
 // The access protocol, on the main reactor.
@@ -41,6 +42,7 @@ class LoanUser {
  public:
   virtual ~LoanUser() = default;
   virtual bool allows_loans() const = 0;  // if it turns false, all loans end within a moment
+  virtual bool allows_cold_lookups() const { return false; }  // further reactors call cold_lookup() now
   virtual bool knows(InodeId) const { return false; }
   virtual bool may_lend_file(const Inode&, bool /*is_being_written*/) const { return true; }
   virtual bool may_lend_for_writing(HandleId, InodeId) const { return true; }
@@ -65,6 +67,8 @@ class Lending {
   virtual void note_size(InodeId inode, u64 size) = 0;  // that another answer gives to a cache
   // Applies all uses so far. Call it before each verb that a program may have called after one of them.
   virtual void settle() = 0;
+  // For the table from which the user decides may_lend_file() and may_lend_name(). May be null.
+  virtual RowObserver<InodeId>* row_observer() = 0;
 
  protected:
   ~Lending() = default;
@@ -82,6 +86,8 @@ class Borrower {
     runtime::Duration attributes_valid{}, name_valid{};  // the remaining time of their leases
   };
   std::optional<Found> lookup(const Requester& by, InodeId parent, const std::string& name);
+  // For a name that lookup() has not found: asks its shard as the user `uid`, and waits at most a second.
+  runtime::Task<std::optional<Found>> cold_lookup(Requester by, u32 uid, InodeId parent, std::string name);
   std::optional<Found> get_attributes(const Requester& by, InodeId inode);
   bool lacks_flag(const Requester& by, InodeId inode, u32 flag);  // a meta::InodeFlag
   std::optional<Opened> open(const Requester& by, InodeId inode, const OpenFlags& flags);

@@ -95,7 +95,8 @@ runtime::Task<std::optional<client::Inode>> Kernel::borrow_attributes(InodeId in
   const u64 asked = clock_;
   const runtime::Instant began = machine_.executor().now();
   auto ask = borrow<client::Borrower::Found>([inode, name](client::Borrower& borrower) {
-    return at_once(name ? borrower.lookup({}, inode, *name) : borrower.get_attributes({}, inode));
+    auto found = name ? borrower.lookup({}, inode, *name) : borrower.get_attributes({}, inode);
+    return found || !name ? at_once(std::move(found)) : borrower.cold_lookup({}, 0, inode, *name);
   });
   const std::optional<client::Borrower::Found> found = co_await std::move(ask);
   if (!found) co_return std::nullopt;

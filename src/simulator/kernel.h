@@ -40,7 +40,8 @@ class Kernel final : public access::fuse::Notifier, public client::LoanUser {
   Task<void> invalidate_name(InodeId, std::string) override { co_return; }  // names are not cached
 
   bool allows_loans() const override { return true; }
-  bool knows(InodeId) const override { return keeps_; }
+  bool allows_cold_lookups() const override { return true; }
+  bool knows(InodeId inode) const override { return known_.contains(inode); }
   bool may_lend_file(const client::Inode& inode, bool) const override {
     return !cache_ || cache_->may_lend(inode);
   }

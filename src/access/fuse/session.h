@@ -106,6 +106,7 @@ struct SessionStats {  // totals
   bool maps_direct_descriptors = false;  // the kernel can; if not, it gets PageCache::all
   std::optional<PassthroughStats> passthrough;
   u64 lent = 0;                 // requests that further reactors have answered from loans
+  u64 cold_lookups = 0;         // those of them that needed an RPC
   bool can_resend = false;      // the kernel, for a successor
   bool is_initialised = false;  // the kernel has the answer to its first request
   bool is_recovering = false;

@@ -41,6 +41,8 @@ void collect_client(client::ClusterMount& client, const access::fuse::SessionSta
   set.counter("claudefs_fuse_failed_total", "Requests answered with an error other than no such entry.",
               fuse.failed);
   set.counter("claudefs_fuse_lent_requests_total", "Requests answered without the main reactor.", fuse.lent);
+  set.counter("claudefs_fuse_cold_lookups_total", "Lookups that other reactors sent to a shard.",
+              fuse.cold_lookups);
   set.counter("claudefs_fuse_interrupted_total", "Requests interrupted by their caller.", fuse.interrupted);
   set.gauge("claudefs_fuse_known_inodes", "Inodes that the kernel holds.", fuse.known_inodes);
   set.gauge("claudefs_fuse_over_io_uring", "1 if requests come over io_uring.", fuse.over_uring);

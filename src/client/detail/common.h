@@ -1,6 +1,7 @@
 // What every part of the client works with.
 #pragma once
 
+#include "base/id_table.h"
 #include "client/detail/recovery/recorder.h"
 #include "client/file_system.h"
 #include "runtime/scope.h"
@@ -36,6 +37,8 @@ struct Common {
   const AttachedCache& cache = AttachedCache::none();
   // Call it before you change anything that a loan of the inode relies on: Lender::end_loan.
   void end_loan(InodeId inode) const;
+  // For each table with a row that could forbid a loan of its inode. May be null.
+  RowObserver<InodeId>* row_observer() const;
 };
 
 }  // namespace claudefs::client

@@ -54,7 +54,10 @@ Task<Result<Inode>> FileSystem::lookup_entry(InodeId parent, std::string name, C
     auto found =
         co_await state.names.ask<meta::ContentLookup>(std::move(lookup), &meta::Lookup::parent, name);
     if (!found.reply && found.reply.error().code != Errc::not_found) co_return fail(found.reply.error());
-    state.prefetch.on_lookup_miss(parent, found.place, found.reply.has_value(), caller);
+    if (state.prefetch.on_lookup_miss(parent, found.place, found.reply.has_value(), caller))
+      state.lender.end_lookup_loan(found.place);
+    else
+      state.lender.note_lookup_miss(parent, found.place, found.reply ? &found.reply->inode : nullptr, caller);
     if (!found.reply) {
       state.leases.learn_name(found.started, found.place, name, InodeId{});
       co_return fail(found.reply.error());

@@ -21,6 +21,16 @@ LentAnswer lent_answer(const Request& request, const T& body) {
           request.opcode()};
 }
 
+LentAnswer lent_entry(const Request& request, const client::Borrower::Found& found,
+                      const LoanAccess& access) {
+  LentAnswer answer =
+      lent_answer(request, entry_of(found.inode.id.value, found.inode,
+                                    std::max(std::min(found.name_valid, kMaxNameTimeout), access.entry_valid),
+                                    std::max(found.attributes_valid, access.attributes_valid)));
+  answer.node = found.inode.id.value;
+  return answer;
+}
+
 LentAnswer lent_status(const Request& request, int error) {
   return {reply_packet(request.header.unique, -error, {})};
 }
@@ -50,6 +60,15 @@ Task<std::optional<LentAnswer>> LentRequests::answer(Buffer packet) {
     co_return std::nullopt;
   request->inode = header.nodeid == FUSE_ROOT_ID ? access_->root : InodeId{header.nodeid};
   const client::Requester by{header.opcode, header.pid, header.uid, env_.now(), request->call()};
+  if (header.opcode == FUSE_LOOKUP) {
+    const std::string& name = request->names[0];
+    std::optional<client::Borrower::Found> found = borrower_.lookup(by, request->node(), name);
+    const u32 uid = header.uid == kNoCallerId ? 0 : header.uid;  // as the main reactor asks: credentials.h
+    if (!found && name != "." && name != "..")
+      found = co_await borrower_.cold_lookup(by, uid, request->node(), name);
+    if (!found) co_return std::nullopt;
+    co_return lent_entry(*request, *found, *access_);
+  }
   if (header.opcode != FUSE_READ) co_return answer_at_once(*request, by);
   const auto in = request->as<fuse_read_in>();
   if (in.offset > static_cast<u64>(INT64_MAX)) co_return std::nullopt;
@@ -63,16 +82,6 @@ Task<std::optional<LentAnswer>> LentRequests::answer(Buffer packet) {
 std::optional<LentAnswer> LentRequests::answer_at_once(const Request& request, const client::Requester& by) {
   const InodeId node = request.node();
   switch (request.opcode()) {
-    case FUSE_LOOKUP: {
-      const std::optional<client::Borrower::Found> found = borrower_.lookup(by, node, request.names[0]);
-      if (!found) break;
-      LentAnswer answer = lent_answer(
-          request, entry_of(found->inode.id.value, found->inode,
-                            std::max(std::min(found->name_valid, kMaxNameTimeout), access_->entry_valid),
-                            std::max(found->attributes_valid, access_->attributes_valid)));
-      answer.node = found->inode.id.value;
-      return answer;
-    }
     case FUSE_GETATTR: {
       const std::optional<client::Borrower::Found> found = borrower_.get_attributes(by, node);
       if (!found) break;

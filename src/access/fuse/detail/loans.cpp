@@ -27,6 +27,8 @@ bool Session::allows_loans() const {
          !(traces_all && traces_all());
 }
 
+bool Session::allows_cold_lookups() const { return spread_->lanes_read(); }
+
 bool Session::knows(InodeId inode) const { return kernel_.lookups_of(inode) != 0; }
 
 // Lanes open only cached descriptors.
@@ -39,7 +41,8 @@ bool Session::may_lend_for_writing(client::HandleId handle, InodeId inode) const
 }
 
 bool Session::may_lend_names(InodeId directory, InodeId place) const {
-  return !kernel_.names().is_contended(place) && !context_.doubts_permissions(directory);
+  return !kernel_.names().is_contended(place) && !context_.doubts_permissions(directory) &&
+         !context_.must_check_lookups_in(directory);
 }
 
 // A lookup of the name must not be the second one of a rename that another mount has done: RenameRaces.
@@ -81,6 +84,7 @@ void Session::lend_after(const Request& request, const Reply& reply) {
 void Session::on_use(const client::LoanUse& use) {
   ++stats_.requests;
   ++stats_.lent;
+  if (use.is_cold_lookup) ++stats_.cold_lookups;
   kernel_.on_use(use);
   if (use.is_write) context_.rollbacks.note_lent_request(use.inode, use.by.thread);
   Request request;

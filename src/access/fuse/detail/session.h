@@ -48,6 +48,7 @@ class Session final : public FuseSession, public Notifier, public client::LoanUs
 
   // loans.cpp
   bool allows_loans() const override;
+  bool allows_cold_lookups() const override;
   bool knows(InodeId inode) const override;
   bool may_lend_file(const client::Inode& inode, bool is_being_written) const override;
   bool may_lend_for_writing(client::HandleId handle, InodeId inode) const override;

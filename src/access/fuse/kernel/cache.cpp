@@ -74,15 +74,9 @@ KernelCache::KernelCache(runtime::Env& env, client::FileSystem& fs, Notifier& no
 
 KernelCache::~KernelCache() { client_.attach(nullptr); }
 
-KernelInode* KernelCache::find(InodeId inode) {
-  const auto found = rows_.find(inode);
-  return found == rows_.end() ? nullptr : &found->second;
-}
+KernelInode* KernelCache::find(InodeId inode) { return rows_.find(inode); }
 
-const KernelInode* KernelCache::find(InodeId inode) const {
-  const auto found = rows_.find(inode);
-  return found == rows_.end() ? nullptr : &found->second;
-}
+const KernelInode* KernelCache::find(InodeId inode) const { return rows_.find(inode); }
 
 KernelInode& KernelCache::row(InodeId inode) { return rows_[inode]; }
 
@@ -99,8 +93,7 @@ u64 KernelCache::lookups_of(InodeId inode) const {
 }
 
 void KernelCache::add_lookups(InodeId inode, u64 count) {
-  const auto [at, is_new] = rows_.try_emplace(inode);
-  KernelInode& known = at->second;
+  const auto [known, is_new] = rows_.try_emplace(inode);
   // A FORGET has come since the reply was built, or another process has given the inode.
   if (is_new) known.attributes_until = env_.now() + meta::kLeaseTrusted;
   if (count == 0 || std::exchange(known.lookups, known.lookups + count) != 0) return;

@@ -11,7 +11,7 @@
 #include "access/fuse/kernel/names.h"
 #include "access/fuse/kernel/notifier.h"
 #include "access/fuse/kernel_state.h"
-#include "base/id_map.h"
+#include "base/id_table.h"
 #include "client/file_system.h"
 #include "client/loans.h"
 #include "runtime/scope.h"
@@ -182,7 +182,7 @@ class KernelCache final : public client::ExternalCache {
   Notifier& notifier_;
   const Options options_;
   bool orders_writes_ = true;
-  IdMap<InodeId, KernelInode> rows_;
+  IdTable<InodeId, KernelInode> rows_{fs_.lending().row_observer()};
   std::size_t known_inodes_ = 0;
   std::map<InodeId, SplitPart> fragments_;  // whose leases cover a split directory's attributes
   u32 waiting_transfers_ = 0;

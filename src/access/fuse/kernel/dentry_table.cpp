@@ -10,16 +10,24 @@ const Dentry* DentryTable::find(const Place& place) const {
 std::vector<Place> DentryTable::places_of(InodeId inode) const {
   constexpr std::size_t kMaxPlaces = 8;
   std::vector<Place> places;
-  auto [first, at] = by_inode_.equal_range(inode);
-  while (at != first && places.size() < kMaxPlaces) places.push_back(*(--at)->second);
+  if (const Places* const all = by_inode_.find(inode))
+    for (auto at = all->rbegin(); at != all->rend() && places.size() < kMaxPlaces; ++at)
+      places.push_back(**at);
   return places;
+}
+
+void DentryTable::unindex(const Row& row) {
+  Places& places = by_inode_[row.dentry.inode];
+  places.erase(row.index);
+  if (places.empty()) by_inode_.erase(row.dentry.inode);
 }
 
 void DentryTable::set(Place place, const Dentry& dentry) {
   const auto [row, is_new] = rows_.try_emplace(std::move(place));
   const Dentry old = row->second.dentry;
-  if (!is_new) by_inode_.erase(row->second.index);
-  row->second = {dentry, by_inode_.emplace(dentry.inode, &row->first)};
+  if (!is_new) unindex(row->second);
+  Places& places = by_inode_[dentry.inode];
+  row->second = {dentry, places.insert(places.end(), &row->first)};
   row->second.dentry.created_at = old.inode == dentry.inode ? old.created_at : dentry.replied_at;
 }
 
@@ -30,7 +38,7 @@ void DentryTable::expire(const Place& place) {
 std::optional<Dentry> DentryTable::remove(const Place& place) {
   const auto row = rows_.extract(place);
   if (row.empty()) return std::nullopt;
-  by_inode_.erase(row.mapped().index);
+  unindex(row.mapped());
   return row.mapped().dentry;
 }
 
@@ -42,9 +50,10 @@ void DentryTable::rename(const Place& from, const Place& to, bool exchange, runt
 }
 
 void DentryTable::forget(InodeId inode) {
-  const auto [first, end] = by_inode_.equal_range(inode);
-  for (auto at = first; at != end; ++at) rows_.erase(rows_.find(*at->second));
-  by_inode_.erase(first, end);
+  const Places* const places = by_inode_.find(inode);
+  if (places == nullptr) return;
+  for (const Place* const place : *places) rows_.erase(rows_.find(*place));
+  by_inode_.erase(inode);
 }
 
 }  // namespace claudefs::access::fuse::detail

@@ -1,11 +1,12 @@
 // The positive dentries that the kernel has, as far as our replies tell. The kernel may have evicted some.
 #pragma once
 
-#include <map>
+#include <list>
 #include <optional>
 #include <unordered_map>
 
 #include "access/fuse/kernel/directory_places.h"
+#include "base/id_table.h"
 #include "runtime/env.h"
 
 namespace claudefs::access::fuse::detail {
@@ -30,16 +31,18 @@ class DentryTable {
   void forget(InodeId inode);
 
  private:
-  using ByInode = std::multimap<InodeId, const Place*>;
+  using Places = std::list<const Place*>;  // the oldest comes first
   struct Row {
     Dentry dentry;
-    ByInode::iterator index;
+    Places::iterator index;
   };
   struct PlaceHash {
     std::size_t operator()(const Place& place) const { return hash_of(place); }
   };
+  void unindex(const Row& row);
+
   std::unordered_map<Place, Row, PlaceHash> rows_;
-  ByInode by_inode_;
+  IdTable<InodeId, Places> by_inode_;
 };
 
 }  // namespace claudefs::access::fuse::detail

@@ -84,10 +84,7 @@ void KernelCache::on_lease_end(InodeId inode) {
 }
 
 void KernelCache::on_session_end() {
-  std::vector<InodeId> inodes;
-  inodes.reserve(rows_.size());
-  for (const auto& [inode, known] : rows_) inodes.push_back(inode);
-  for (const InodeId inode : inodes) {
+  for (const InodeId inode : rows_.sorted_ids()) {
     invalidate_attributes(inode);
     KernelInode* const known = find(inode);
     if (known == nullptr) continue;

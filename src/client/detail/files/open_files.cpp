@@ -71,6 +71,7 @@ HandleId OpenFiles::add_handle(const Inode& inode, OpenFlags flags) {
 Handle& OpenFiles::adopt_handle(HandleId handle, const Inode& inode, OpenFlags flags) {
   FilePtr& file = files_[inode.id];
   if (file == nullptr) {
+    if (auto* const observer = common_.row_observer()) observer->on_insert(inode.id);
     file = std::make_shared<OpenFile>(common_.env.executor(), inode);
     file->quota.charged_as_of = leaders_.limited_at(inode.id.shard());
     ExtentCache* const kept = closed_extents_.find(inode.id);
@@ -151,6 +152,7 @@ void OpenFiles::drop_if_idle(const FilePtr& file) {
   const bool unlinked = file->unlinked;
   file->range_lease.held.reset();
   files_.erase(id);
+  if (auto* const observer = common_.row_observer()) observer->on_erase(id);
   if (unlinked) held_.closed_without_name(id);
 }
 
@@ -307,7 +309,6 @@ Inode OpenFiles::visible(const OpenFile& file) const {
 
 // No leader knows which clients have a file open for writing.
 bool OpenFiles::is_being_written(const Inode& inode) const {
-  constexpr i64 kRecentSeconds = 2;
   if (const FilePtr file = find(inode.id); file != nullptr && file->writers != 0) return true;
   if (is_in_snapshot(inode.id) || leases_.granted(inode.id) == LeaseMode::write) return false;
   const i64 now = session_.server_clock().now().seconds;

@@ -70,6 +70,7 @@ class OpenFiles {
   void learn_listed(u64 started, const meta::ReadDirectoryReply& page);
   Inode present(const Inode& inode);  // the same without a lease
   Inode visible(const OpenFile& file) const;
+  static constexpr i64 kRecentSeconds = 2;  // a file with such an mtime counts as being written
   // True if it is open for writing here, or another client has just changed its content.
   bool is_being_written(const Inode& inode) const;
   // `inode` is the answer to a change of content by this client, `before` the data version known until then.

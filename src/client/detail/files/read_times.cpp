@@ -32,8 +32,7 @@ void ReadTimes::note(const Inode& inode) {
 }
 
 Inode ReadTimes::shown(Inode inode) const {
-  if (const auto at = noted_.find(inode.id); at != noted_.end())
-    inode.accessed = std::max(inode.accessed, at->second);
+  if (const meta::Time* const at = noted_.find(inode.id)) inode.accessed = std::max(inode.accessed, *at);
   return inode;
 }
 
@@ -61,7 +60,7 @@ Task<void> ReadTimes::tell_now_and_then(OpenFiles* files) {
 
 Task<void> ReadTimes::tell(OpenFiles* files) {
   std::map<ShardId, meta::NoteAccessed> told;
-  for (const auto& [inode, at] : noted_) told[inode.shard()].reads.push_back({inode, at});
+  for (const InodeId inode : noted_.sorted_ids()) told[inode.shard()].reads.push_back({inode, noted_[inode]});
   for (auto& [shard, op] : told) {
     for (std::size_t from = 0; from < op.reads.size(); from += kReadsAtOnce) {
       meta::NoteAccessed part;
@@ -78,8 +77,8 @@ Task<void> ReadTimes::tell(OpenFiles* files) {
           leases_.learn_access_time(started, read.inode, read.at);
         if (FilePtr file = files->find(read.inode))
           file->attributes.accessed = std::max(file->attributes.accessed, read.at);
-        if (const auto at = noted_.find(read.inode); at != noted_.end() && at->second == read.at)
-          noted_.erase(at);
+        if (const meta::Time* const at = noted_.find(read.inode); at != nullptr && *at == read.at)
+          noted_.erase(read.inode);
       }
     }
   }

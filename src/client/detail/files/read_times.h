@@ -2,7 +2,7 @@
 // are told now and then.
 #pragma once
 
-#include "base/id_map.h"
+#include "base/id_table.h"
 #include "client/detail/session/session.h"
 
 namespace claudefs::client {
@@ -26,7 +26,7 @@ class ReadTimes {
   Common common_;
   ClusterSession& session_;
   LeaseCache& leases_;
-  IdMap<InodeId, meta::Time> noted_;  // the servers are not told yet
+  IdTable<InodeId, meta::Time> noted_{common_.row_observer()};  // the servers are not told yet
 };
 
 }  // namespace claudefs::client

@@ -20,6 +20,12 @@ const LeaseCache::Entry* LeaseCache::find(InodeId inode) const {
 
 void LeaseCache::end_request(u64 started, const cluster::LeaseGrants& grants) {
   in_flight_.erase(in_flight_.find(started));
+  take_grants(started, grants);
+  if (in_flight_.empty()) recalled_.clear();
+  trim();
+}
+
+void LeaseCache::take_grants(u64 started, const cluster::LeaseGrants& grants) {
   for (cluster::LeaseGrant lease : grants.leases) {
     const auto recalled = recalled_.find(lease.inode);
     if (recalled != recalled_.end() &&
@@ -64,8 +70,6 @@ void LeaseCache::end_request(u64 started, const cluster::LeaseGrants& grants) {
     entry.term = grants.term;
     entry.sequence = std::max(entry.sequence, grants.sequence);
   }
-  if (in_flight_.empty()) recalled_.clear();
-  if (entries_.size() > kMaxLeases) trim();
 }
 
 // Gives back a lease that was not recalled. The leader then drops it without another message. Older answers
@@ -97,6 +101,7 @@ void LeaseCache::doubt_older_answers(InodeId inode) {
 
 // Gives back some idle leases. It goes on where it ended, because leases that are in use may lie together.
 void LeaseCache::trim() {
+  if (entries_.size() <= kMaxLeases) return;
   std::size_t left = kMaxLeases / 100;
   for (auto at = entries_.lower_bound(trimmed_); left != 0 && entries_.size() > kMaxLeases / 2; --left) {
     if (at == entries_.end()) at = entries_.begin();
@@ -297,6 +302,7 @@ void LeaseCache::learn_xattrs(u64 started, InodeId inode, const meta::KnownXattr
 
 LeaseCache::OwnChange::OwnChange(LeaseCache& leases, InodeId inode, Of of)
     : leases_(leases), inode_(inode), of_(of) {
+  if (auto* const observer = leases_.common_.row_observer()) observer->on_insert(inode_);
   leases_.common_.end_loan(inode_);
   leases_.clock_.tick();
   if (Entry* entry = leases_.find(inode_))
@@ -306,6 +312,7 @@ LeaseCache::OwnChange::OwnChange(LeaseCache& leases, InodeId inode, Of of)
 }
 
 LeaseCache::OwnChange::~OwnChange() {
+  if (auto* const observer = leases_.common_.row_observer()) observer->on_erase(inode_);
   leases_.clock_.tick();
   if (const auto own = leases_.changing_.find(inode_); own != leases_.changing_.end()) {
     if (--own->second == 0) leases_.changing_.erase(own);
@@ -399,6 +406,7 @@ bool LeaseCache::is_leaving(InodeId inode) const {
 }
 
 void LeaseCache::void_older_grants(const meta::Recall& recall) {
+  if (common_.lender != nullptr) common_.lender->revoke_claim(recall.inode);
   const LeaseMode left = recall.keep_read ? LeaseMode::read : LeaseMode::none;
   void_older_grants(recall.inode, {recall.term, recall.sequence, left, false, clock_.tick()});
 }

@@ -43,6 +43,9 @@ class LeaseCache {
   u64 begin_request() { return *in_flight_.insert(clock_.now); }
   void end_request(u64 started, const cluster::LeaseGrants& grants);
   u64 now() const { return clock_.now; }
+  // The two halves of end_request(), for the answers to other reactors' requests.
+  void take_grants(u64 started, const cluster::LeaseGrants& grants);
+  void trim();
 
   // --- These answer from leases that are held and may be trusted now.
   LeaseMode held(InodeId inode) const;
@@ -233,13 +236,12 @@ class LeaseCache {
   void release(InodeId inode, const Entry& entry);
   void void_older_grants(InodeId inode, Recalled last);
   void doubt_older_answers(InodeId inode);
-  void trim();
 
   Common common_;
   LeaseClock& clock_;
   const ShardLeaders& leaders_;
   IsOpen is_open_;
-  IdMap<InodeId, Entry> entries_;
+  IdMap<InodeId, Entry> entries_{common_.row_observer()};
   std::shared_ptr<const meta::AccessLists> last_lists_;  // most files of a directory share theirs
   InodeId trimmed_{};                                    // the last one that trim() looked at
   std::map<InodeId, Recalled> recalled_;  // kept while requests that began before the recall are under way

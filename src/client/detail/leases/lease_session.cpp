@@ -1,6 +1,7 @@
 #include "client/detail/leases/lease_session.h"
 
 #include "base/mutant.h"
+#include "client/detail/loans/lender.h"
 
 namespace claudefs::client {
 namespace {
@@ -131,6 +132,9 @@ Task<void> LeaseSession::reclaim(ShardId shard, Term term, runtime::Instant sent
   // The new leader will not recall what a dead process gave to the kernel.
   if (is_awaited && inherited_.exist) co_await inherited_.names_expired.wait();
   co_await lock_waiters_.restore_places(shard);  // the leader grants no lock until this reclaim has ended
+  // The list must have every lease that the old leader has granted.
+  if (common_.lender != nullptr && !CFS_MUTANT(client_cold_lookup_escapes_reclaim))
+    common_.lender->end_lookup_loans(shard);
   const Term old = leaders_.of(shard).term;
   std::vector<cluster::LeaseGrant> held = leases_.granted_in(shard, old);
   std::vector<meta::RangeLease> ranges = files_.range_leases_in(shard);

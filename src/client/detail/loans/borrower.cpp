@@ -15,9 +15,6 @@ namespace {
 using runtime::Task;
 using UseKind = LoggedUse::Kind;
 
-constexpr std::size_t kMaxLoggedUses = 65'536;
-// The main reactor deals with outages, and with programs that are killed meanwhile.
-constexpr runtime::Duration kLentReadWithin = std::chrono::seconds(1);
 constexpr std::size_t kMinLentPlaces = 16;
 
 // Logs `use` if its loans are valid and `accept` agrees, which runs under the lock.
@@ -251,7 +248,7 @@ Task<std::optional<ReadResult>> Borrower::read(Requester by, InodeId inode, Read
     if (in_order && size > kWhollyLentBytes) co_return std::nullopt;
     const auto bytes = std::make_shared<LentBytes>(env_.executor());
     scope_.spawn(run_fetch({env_, scope_, loan, logged.content, read.offset, end, in_order}, bytes));
-    std::optional<Result<ReadResult>> got = co_await bytes->wait_until(env_.now() + kLentReadWithin);
+    std::optional<Result<ReadResult>> got = co_await bytes->wait_until(env_.now() + kLentCallWithin);
     if (got && !*got) {  // the extents may name chunks that are gone
       const std::lock_guard lock(logged.content->lock);
       logged.content->extents.reset(loan->attributes.data_version);

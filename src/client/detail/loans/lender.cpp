@@ -32,7 +32,11 @@ Lender::Lent::Lent() = default;
 Lender::Lent::~Lent() = default;
 
 Lender::Lender(runtime::Env& env, State& state, std::shared_ptr<cluster::Links> links)
-    : env_(env), owner_(env), state_(state), links_(std::move(links)) {}
+    : env_(env),
+      owner_(env),
+      state_(state),
+      links_(std::move(links)),
+      known_(links_ ? std::make_shared<KnownInodes>() : nullptr) {}
 
 Lender::~Lender() = default;
 
@@ -44,6 +48,7 @@ std::shared_ptr<LoanTable> Lender::begin(LoanUser& user) {
   contents_.emplace(kLentContentBytes + 2 * state_.session.chunk_io()->pieces_bytes());
   table_ = std::make_shared<LoanTable>();
   table_->records = state_.options.records;
+  table_->known = known_;
   table_->last_handle = kFirstLentHandle + state_.files.last_handle();
   table_->wake_lender = [main = &env_.executor(), woken = std::weak_ptr(woken_)] {
     main->post_remote([woken] {
@@ -69,6 +74,9 @@ void Lender::abandon() {
     for (const auto& [shard, terms] : terms_) terms->trusted_until = {};
   }
   lent_.clear();
+  lookup_loans_.clear();
+  lookup_places_.clear();
+  cold_lookups_.clear();
   lent_for_writing_.clear();
   first_reads_.clear();
   buffered_.clear();
@@ -111,9 +119,8 @@ std::shared_ptr<const LoanTerms> Lender::terms_of(InodeId inode) {
 
 // Ends a loan of an earlier term.
 Lender::Lent* Lender::find_current(InodeId inode, const std::shared_ptr<const LoanTerms>& terms) {
-  const auto at = lent_.find(inode);
-  if (at == lent_.end()) return nullptr;
-  if ((at->second.file ? at->second.file->terms : at->second.place->terms) == terms) return &at->second;
+  Lent* const lent = lent_.find(inode);
+  if (lent == nullptr || (lent->file ? lent->file->terms : lent->place->terms) == terms) return lent;
   end_loan(inode);
   return nullptr;
 }
@@ -136,7 +143,8 @@ Lender::Lent* Lender::lend_file(InodeId inode) {
   const std::shared_ptr<const LoanTerms> terms = terms_of(inode);
   if (terms == nullptr) return nullptr;
   if (Lent* const lent = find_current(inode, terms)) return lent->written ? nullptr : lent;
-  if (!is_plain(*leased)) return nullptr;
+  const bool is_claimed = !lookup_loans_.empty() && table_->files.find(inode.value) != nullptr;
+  if (is_claimed || !is_plain(*leased)) return nullptr;
   CFS_PROBE(client_file_lent, "a file is lent to the other reactors");
   Lent& lent = lent_[inode];
   lent.file = std::make_shared<FileLoan>();
@@ -154,8 +162,8 @@ Lender::Lent* Lender::lend_file(InodeId inode) {
 // Returns true if the name was not lent before.
 bool Lender::lend_name(InodeId directory, const std::string& name, InodeId inode, const Lent& place,
                        bool replaces) {
-  if (const auto at = lent_.find(inode); at != lent_.end() && at->second.name && !replaces)
-    if (!at->second.name->place->has_ended) return false;
+  if (const Lent* const earlier = lent_.find(inode); earlier != nullptr && earlier->name && !replaces)
+    if (!earlier->name->place->has_ended) return false;
   if (state_.fragments.place_of(directory, name) != place.place->id) return false;
   Lent* const lent = lend_file(inode);
   if (lent == nullptr || !user_->may_lend_name(directory, name, inode)) return false;
@@ -242,24 +250,24 @@ void Lender::lend_for_writing(HandleId id) {
 void Lender::end_loan(InodeId inode) {
   if (lent_.empty()) return;
   owner_.check();
-  auto at = lent_.find(inode);
-  if (at == lent_.end()) return;
-  if (CFS_MUTANT(client_loan_outlives_lease) && !at->second.written) return (void)apply_log();
-  Loan& loan = at->second.file ? *at->second.file : *at->second.place;
+  if (lent_.find(inode) == nullptr) return revoke_claim(inode);
+  Lent& lent = lent_[inode];
+  if (CFS_MUTANT(client_loan_outlives_lease) && !lent.written) return (void)apply_log();
+  Loan& loan = lent.file ? *lent.file : *lent.place;
   if (loan.has_ended) return;  // this is called by one of its last uses
   {
     const std::lock_guard lock(table_->lock);
     loan.has_ended = true;
   }
   (void)apply_log();
-  Lent& lent = at->second;
+  if (lent.place) end_lookup_loan(inode);
   if (lent.written && !CFS_MUTANT(client_loan_keeps_writes)) apply_writes(lent);
   credit_ -= lent.credit;
   if (lent.name) table_->names.erase(LoanTable::key_of(lent.name->parent, lent.name->name), lent.name.get());
   if (lent.file) table_->files.erase(inode.value, lent.file.get());
   contents_->erase(inode);
   lent_for_writing_.erase(inode);
-  lent_.erase(at);
+  lent_.erase(inode);
 }
 
 void Lender::end_write_loan(InodeId inode) {
@@ -271,25 +279,24 @@ void Lender::end_write_loans() {
 }
 
 void Lender::end_all_loans() {
-  std::vector<InodeId> inodes;
-  for (const auto& [inode, lent] : lent_) inodes.push_back(inode);
-  for (const InodeId inode : inodes) end_loan(inode);
+  end_lookup_loans();
+  for (const InodeId inode : lent_.sorted_ids()) end_loan(inode);
   terms_.clear();
 }
 
 void Lender::note_size(InodeId inode, u64 size) {
-  const auto at = lent_.find(inode);
-  if (at == lent_.end() || !at->second.file) return;
-  const FilePtr& written = at->second.written;
-  if (size != (written ? state_.files.visible(*written).size : at->second.file->attributes.size))
+  const Lent* const lent = lent_.find(inode);
+  if (lent == nullptr) return revoke_claim(inode);
+  if (!lent->file) return;
+  if (size != (lent->written ? state_.files.visible(*lent->written).size : lent->file->attributes.size))
     end_loan(inode);
 }
 
 void Lender::note_access_time(InodeId inode) {
-  const auto at = lent_.find(inode);
-  if (at == lent_.end() || at->second.written) return;
-  if (at->second.file)
-    publish_access_time(*at->second.file);
+  const Lent* const lent = lent_.find(inode);
+  if (lent == nullptr || lent->written) return;
+  if (lent->file)
+    publish_access_time(*lent->file);
   else
     end_loan(inode);
 }
@@ -305,9 +312,9 @@ void Lender::publish_access_time(FileLoan& loan) {
 }
 
 void Lender::note_extents(InodeId inode) {
-  const auto at = lent_.find(inode);
-  if (at == lent_.end() || !at->second.file || at->second.written) return;
-  FileLoan& loan = *at->second.file;
+  const Lent* const lent = lent_.find(inode);
+  if (lent == nullptr || !lent->file || lent->written) return;
+  FileLoan& loan = *lent->file;
   const FilePtr file = state_.files.find(inode);
   const ExtentCache* const known = file ? &file->extents : state_.files.closed_extents(loan.attributes);
   if (known == nullptr || known->size() == 0 || loan.attributes.size > kWhollyLentBytes ||
@@ -350,6 +357,7 @@ bool Lender::apply_log() {
 void Lender::apply(const LoggedUse& use) {
   CFS_PROBE(client_loan_used, "another reactor has answered a request from a loan");
   using Kind = LoggedUse::Kind;
+  if (use.cold) adopt(use);
   const InodeId inode = use.file->id;
   LoanUse told{.by = use.by, .answered = use.at, .inode = inode};
   told.attributes_valid = use.attributes_valid;
@@ -358,6 +366,7 @@ void Lender::apply(const LoggedUse& use) {
   told.is_write = use.kind == Kind::write;
   told.fills_cache = use.fills_cache;
   told.is_short = use.is_short;
+  told.is_cold_lookup = use.cold != nullptr;
   if (use.kind == Kind::lookup) {
     const NameLoan& name = *use.name;
     state_.scans.budget().use(ScanKind::lookup, inode);
@@ -369,7 +378,7 @@ void Lender::apply(const LoggedUse& use) {
   }
   if (use.kind == Kind::lookup || use.kind == Kind::attributes) {
     state_.scans.on_cached(ScanKind::stat, inode);
-    ++state_.leases.counts().answered_here;
+    if (!use.cold) ++state_.leases.counts().answered_here;
     if (!std::exchange(use.file->was_told, true)) told.attributes = &use.file->attributes;
   }
   if (use.kind == Kind::open) apply_open(use);
@@ -406,6 +415,7 @@ void Lender::apply_read(const LoggedUse& use) {
   FileLoan& loan = *use.file;
   if (use.content && !loan.has_ended) keep_content(loan, use.content);
   state_.reader.note_read_elsewhere(use.bytes);
+  if (use.offset == 0) state_.prefetch.note_read(loan.id);
   if (const Result<Handle*> handle = state_.files.find_handle(use.handle)) {
     if (use.offset == 0) first_reads_.push_back((*handle)->file);
     if (use.was_due && !(*handle)->flags.keep_access_time)
@@ -447,7 +457,8 @@ void Lender::settle() {
   if (!lent_for_writing_.empty() && !may_lend_writes()) end_write_loans();
   (void)apply_log();
   for (const InodeId inode : std::exchange(with_writes_, {}))
-    if (const auto at = lent_.find(inode); at != lent_.end() && at->second.written) apply_writes(at->second);
+    if (Lent* const lent = lent_.find(inode); lent != nullptr && lent->written) apply_writes(*lent);
+  settle_cold_lookups();
   for (const FilePtr& file : std::exchange(buffered_, {})) state_.write_back.schedule(file);
   for (const FilePtr& file : std::exchange(first_reads_, {})) state_.prefetch.on_first_read(*file);
 }
@@ -488,6 +499,10 @@ Task<void> Lender::watch() {
 
 void Common::end_loan(InodeId inode) const {
   if (lender != nullptr) lender->end_loan(inode);
+}
+
+RowObserver<InodeId>* Common::row_observer() const {
+  return lender != nullptr ? lender->row_observer() : nullptr;
 }
 
 Lending& FileSystem::lending() { return state_->lender; }

@@ -5,7 +5,7 @@
 #include <map>
 #include <set>
 
-#include "base/id_map.h"
+#include "base/id_table.h"
 #include "base/lru.h"
 #include "client/detail/files/open_file.h"
 #include "client/loans.h"
@@ -17,6 +17,7 @@ class Links;
 
 namespace claudefs::client {
 
+class KnownInodes;
 class State;
 class WriteSpace;
 struct FileLoan;
@@ -25,6 +26,7 @@ struct LentContent;
 struct Loan;
 struct LoanTerms;
 struct LoggedUse;
+struct LookupLoan;
 struct NameLoan;
 
 class Lender final : public Lending {
@@ -38,6 +40,7 @@ class Lender final : public Lending {
   void lend_names(InodeId directory, const std::string& name) override;
   void lend_for_writing(HandleId handle) override;
   void settle() override;
+  RowObserver<InodeId>* row_observer() override;
 
   // The parts of the client call these before they change what a loan relies on. Applying the uses may open
   // and close files, and adds the writes of that inode to its buffer. It starts no other work.
@@ -50,6 +53,13 @@ class Lender final : public Lending {
   void note_size(InodeId inode, u64 size) override;
   void note_access_time(InodeId inode);  // it has changed
   void note_extents(InodeId inode);      // more are known
+
+  // For cold lookups: lend_lookups.cpp. The first is told what a shard has answered to the main reactor.
+  void note_lookup_miss(InodeId directory, InodeId place, const Inode* found, const Caller& caller);
+  void end_lookup_loan(InodeId place);
+  void end_lookup_loans(std::optional<ShardId> shard = std::nullopt);
+  // Afterwards the lease cache has any lease on the inode that a cold lookup has used. Those under way fail.
+  void revoke_claim(InodeId inode);
 
   // For proxies. The last two fill in the answer's attributes and basis.
   bool may_lend() const;
@@ -84,6 +94,11 @@ class Lender final : public Lending {
   void keep_content(FileLoan& loan, std::shared_ptr<LentContent> content);
   void publish_access_time(FileLoan& loan);
 
+  bool has_lookup_loan(InodeId place, u32 uid) const;
+  i64 settled_before(const Inode& like) const;
+  void adopt(const LoggedUse& use);
+  void settle_cold_lookups();
+
   bool apply_log();  // false: it was empty
   void apply(const LoggedUse& use);
   void apply_open(const LoggedUse& use);
@@ -96,10 +111,14 @@ class Lender final : public Lending {
   runtime::Owner owner_;
   State& state_;
   std::shared_ptr<cluster::Links> links_;
+  std::shared_ptr<KnownInodes> known_;  // null without links
   LoanUser* user_ = nullptr;
   std::shared_ptr<LoanTable> table_;
   std::shared_ptr<runtime::Condition> woken_;
-  IdMap<InodeId, Lent> lent_;
+  IdTable<InodeId, Lent> lent_{Lender::row_observer()};
+  std::map<InodeId, std::shared_ptr<LookupLoan>> lookup_loans_;  // by place
+  IdTable<InodeId, u32> lookup_places_;                          // how many of those each directory has
+  u32 cold_files_in_a_row_ = 0;
   std::set<InodeId> lent_for_writing_;
   std::map<ShardId, std::shared_ptr<LoanTerms>> terms_;
   std::optional<Lru<InodeId, std::shared_ptr<LentContent>>> contents_;
@@ -110,6 +129,7 @@ class Lender final : public Lending {
   // Left by uses for the next settle().
   std::vector<InodeId> with_writes_;
   std::vector<FilePtr> first_reads_, buffered_;
+  std::vector<std::pair<std::shared_ptr<const LookupLoan>, std::shared_ptr<const FileLoan>>> cold_lookups_;
 };
 
 }  // namespace claudefs::client

@@ -10,6 +10,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "client/detail/loans/known_inodes.h"
 #include "client/detail/read/extent_cache.h"
 #include "client/detail/read/read_sequences.h"
 #include "client/loans.h"
@@ -21,6 +22,9 @@ namespace claudefs::client {
 
 // Files up to this size are read entirely from loans. The main reactor reads ahead of streams in larger ones.
 inline constexpr u64 kWhollyLentBytes = 1_MiB;
+inline constexpr std::size_t kMaxLoggedUses = 65'536;
+// The main reactor deals with outages, and with programs that are killed meanwhile.
+inline constexpr runtime::Duration kLentCallWithin = std::chrono::seconds(1);
 
 // Shared by the loans under the leases of one shard in one term.
 struct LoanTerms {
@@ -79,6 +83,29 @@ struct NameLoan {
   std::shared_ptr<FileLoan> file;
 };
 
+// Lets any reactor ask the shard for names in a directory or fragment, and claim the files that it finds.
+struct LookupLoan {
+  InodeId directory{};
+  std::shared_ptr<const Loan> place;
+  Caller caller;
+  i64 modified_before = 0;  // seconds
+  bool has_access_times = false;
+  bool has_ended = false;  // guarded; any reactor may set it
+  bool is_valid(runtime::Instant now) const { return !has_ended && place->is_valid(now); }
+};
+
+// With one name, in the shard of its directory, a file has no lease or dentry but those that a lookup brings.
+inline bool is_claimable(const Inode& file, InodeId place, i64 modified_before) {
+  return file.type == FileType::regular && file.nlink == 1 && file.id.shard() == place.shard() &&
+         file.modified.seconds < modified_before;
+}
+
+struct ColdAnswer {
+  std::shared_ptr<const LookupLoan> loan;
+  cluster::LeaseGrants grants;
+  u64 hlc = 0;
+};
+
 struct LoggedUse {
   enum class Kind : u8 { lookup, attributes, open, read, write, release, other };
   Kind kind = Kind::other;
@@ -92,7 +119,8 @@ struct LoggedUse {
   u64 offset = 0, bytes = 0;
   bool is_short = false, fills_cache = false, was_due = false;
   bool keep_access_time = false, execute = false;
-  Record record = {};  // of an open or a release, until it is applied
+  Record record = {};                           // of an open, a release or a cold lookup, until it is applied
+  std::shared_ptr<const ColdAnswer> cold = {};  // of the lookup that has made `file` and `name`
 };
 
 class LoanTable {
@@ -135,7 +163,11 @@ class LoanTable {
   std::shared_ptr<RecordStore> records;  // may be null; first, because the rest has records
   Index<FileLoan> files;
   Index<const NameLoan> names;
-  std::function<void()> wake_lender;  // from any reactor
+  Index<LookupLoan> lookups;                 // by place
+  Index<const meta::FragmentMap> fragments;  // by directory; only hints
+  std::shared_ptr<KnownInodes> known;        // null if only the main reactor reaches the cluster
+  std::atomic<u64> extents_up_to = 0;        // for cold lookups
+  std::function<void()> wake_lender;         // from any reactor
 
   runtime::ThreadLock lock;
   // Guarded.

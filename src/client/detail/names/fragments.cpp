@@ -8,6 +8,11 @@ namespace claudefs::client {
 
 namespace {
 constexpr std::size_t kDirectoriesMost = 4096;
+
+InodeId place_in(const meta::FragmentMap& map, InodeId directory, u64 cookie) {
+  const auto behind = std::ranges::upper_bound(map, cookie, {}, &meta::Fragment::first);
+  return behind == map.begin() ? directory : (behind - 1)->inode;
+}
 }  // namespace
 
 void merge_fragment(meta::Inode& directory, const meta::Inode& fragment) {
@@ -18,10 +23,11 @@ void merge_fragment(meta::Inode& directory, const meta::Inode& fragment) {
 }
 
 InodeId Fragments::place_at(InodeId directory, u64 cookie) const {
-  const auto known = known_.find(directory);
-  if (known == known_.end()) return directory;
-  const auto behind = std::ranges::upper_bound(known->second, cookie, {}, &meta::Fragment::first);
-  return behind == known->second.begin() ? directory : (behind - 1)->inode;
+  return place_in(of(directory), directory, cookie);
+}
+
+InodeId Fragments::place_of(const meta::FragmentMap& map, InodeId directory, const std::string& name) {
+  return place_in(map, directory, meta::cookie_of(name));
 }
 
 InodeId Fragments::place_of(InodeId directory, const std::string& name) const {

@@ -17,6 +17,7 @@ class Fragments {
  public:
   // The directory or fragment to ask for a name, or for the entries from a cookie on.
   InodeId place_of(InodeId directory, const std::string& name) const;
+  static InodeId place_of(const meta::FragmentMap& map, InodeId directory, const std::string& name);
   InodeId place_at(InodeId directory, u64 cookie) const;
   bool is_split(InodeId directory) const { return known_.contains(directory); }
   // Empty if the directory is not known to be split.

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <array>
-#include <set>
+#include <unordered_set>
 #include <utility>
 
 #include "client/types.h"
@@ -34,11 +34,17 @@ class PrefetchBudget {
   PrefetchStats stats();
 
  private:
+  using Prefetch = std::pair<ScanKind, InodeId>;
+  struct PrefetchHash {
+    std::size_t operator()(const Prefetch& prefetch) const noexcept {
+      return prefetch.second.value * PerScanKind<int>().size() + std::to_underlying(prefetch.first);
+    }
+  };
   void expire();
 
   runtime::Env& env_;
   PerScanKind<std::size_t> credit_{};
-  std::set<std::pair<ScanKind, InodeId>> recent_, older_;  // two generations of unused prefetches
+  std::unordered_set<Prefetch, PrefetchHash> recent_, older_;  // two generations of unused prefetches
   runtime::Instant recent_since_{};
   PrefetchStats stats_;
 };

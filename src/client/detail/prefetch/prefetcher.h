@@ -43,9 +43,16 @@ class Prefetcher {
   void on_lookup_hit(InodeId inode);
   // A lookup has found this inode. It should bring the extents of files up to the size that follows.
   void on_found(const Inode& inode);
+  // For the lookups and first reads of other reactors, in their order. These start no work.
+  void note_lookup(const Inode& inode) {
+    if (is_small(inode)) lookup_reads_.note_lookup(inode.id);
+  }
+  void note_read(InodeId file) { lookup_reads_.note_read(file); }
   u64 lookup_extents_up_to() const { return lookup_reads_.reads_some() ? kSmallFile : 0; }
-  // A shard has told `caller` whether a name is in `place`: the directory, or one of its fragments.
-  void on_lookup_miss(InodeId directory, InodeId place, bool found, const Caller& caller);
+  // A shard has told `caller` whether a name is in `place`: the directory, or one of its fragments. Returns
+  // true if that has started a listing.
+  bool on_lookup_miss(InodeId directory, InodeId place, bool found, const Caller& caller);
+  bool is_listing(InodeId directory) const { return statahead_in_flight_.contains(directory); }
 
   // Fills the lease cache, without recalls.
   Task<void> get_attributes(std::vector<InodeId> inodes);

@@ -32,22 +32,23 @@ Task<void> Prefetcher::before_lookup_miss(InodeId directory, Caller caller) {
   co_await wait_for(&statahead_in_flight_, directory);
 }
 
-void Prefetcher::on_lookup_miss(InodeId directory, InodeId place, bool found, const Caller& caller) {
+bool Prefetcher::on_lookup_miss(InodeId directory, InodeId place, bool found, const Caller& caller) {
   // With the write lease, Delegations learns the names when that pays.
-  if (leases_.held(place) != LeaseMode::read || !common_.scope.accepting()) return;
+  if (leases_.held(place) != LeaseMode::read || !common_.scope.accepting()) return false;
   const Inode* const known = leases_.own_attributes(place);
-  if (known == nullptr || known->size > kMaxPagedListing) return;
+  if (known == nullptr || known->size > kMaxPagedListing) return false;
   const bool at_once = place == directory && !is_split(*known) && known->size <= kMaxAtomicListing;
-  if (!at_once && !found) return;  // pages do not tell that a name is absent
+  if (!at_once && !found) return false;  // pages do not tell that a name is absent
   const u64 estimated_entries = known->size * (fragments_.of(directory).size() + 1);
-  if (!scans_.counts_lookup(directory, place, estimated_entries)) return;
+  if (!scans_.counts_lookup(directory, place, estimated_entries)) return false;
   // Linux requests attributes only with the first entries of a listing, so `find` and `du` look up the
   // others.
   const u64 entries_per_lookup =
       listings_.has_first_page(place) ? kEntriesPerSlowRequest : entries_per_request();
-  if (!leases_.is_time_to_list(place, std::max(kMinLookups, known->size / entries_per_lookup))) return;
+  if (!leases_.is_time_to_list(place, std::max(kMinLookups, known->size / entries_per_lookup))) return false;
   meta::ReadDirectory read = statahead_request(directory, place, caller);
   common_.scope.spawn(at_once ? list_at_once(std::move(read)) : list_by_pages(std::move(read)));
+  return true;
 }
 
 meta::ReadDirectory Prefetcher::statahead_request(InodeId directory, InodeId place,
