@@ -4,6 +4,7 @@ import errno
 import json
 import os
 import pathlib
+import time
 
 from lib import IS_ROOT, Playground, Skip, check, claudefs, mib, must, noise, wait_for
 
@@ -59,7 +60,16 @@ def fill_and_free(pg):
     pg.remount()
     for name in saved:
         check(pathlib.Path(pg.mount, name).read_bytes() == noise(name, FILE), f"{name} was closed and is incomplete")
-    wait_for(lambda: os.statvfs(pg.mount).f_bavail == 0, 30, "df shows no free space")
+    late = []
+
+    def is_full():
+        """Reservations and the journal give some space back after the first refusals. Then it must be usable."""
+        if os.statvfs(pg.mount).f_bavail == 0:
+            return True
+        late.extend(fill(pg.mount, f"a/{time.monotonic_ns()}"))
+        return False
+    wait_for(is_full, 60, "df shows no free space", 6)
+    check(len(late) <= len(saved) // 10, f"writes were refused after {len(saved)} files, but {len(late)} more fit")
     wait_for(lambda: any("cluster is full" in text and "pinned for up to ten minutes" in text
                          for text in pg.status()["alerts"]), 30, "an alert")
     check(pg.status()["cluster"]["state"] != "healthy", "a full cluster counts as healthy")
