@@ -272,7 +272,7 @@ class MembershipImpl final : public Membership {
   }
   Task<void> tell_of_changes() {
     std::map<NodeId, NodeState> told;
-    do {
+    for (;;) {
       for (const detail::Heard::Member& member : shared_->heard.members()) {
         const NodeState now = shared_->heard.state_of(member.node);
         const NodeState before = std::exchange(told[member.node], now);
@@ -284,7 +284,8 @@ class MembershipImpl final : public Membership {
           log::warn("cluster", "node is down: it does not answer; start it again, or see its log",
                     {log::kv("node", member.node), log::kv("address", address)});
       }
-    } while (!co_await stopped_.wait_until(runtime::next_round(env_.now(), shared_->options.interval)));
+      if (co_await stopped_.wait_until(runtime::next_round(env_.now(), shared_->options.interval))) break;
+    }
   }
 
   runtime::Env& env_;

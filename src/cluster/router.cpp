@@ -257,7 +257,8 @@ class RouterImpl final : public Router {
   }
 
   Task<void> fetch_map() {
-    const Result<void> fetched = co_await (source_ ? ask_source() : ask_nodes());
+    auto step = source_ ? ask_source() : ask_nodes();
+    const Result<void> fetched = co_await std::move(step).result();
     refresh_error_ = fetched ? std::nullopt : std::optional(fetched.error());
     fetched_at_ = env_.now();
     refreshing_ = false;

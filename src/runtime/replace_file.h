@@ -20,8 +20,9 @@ inline Task<Result<void>> replace_file(Disk* disk, std::string path, Buffer cont
   co_await file->flush();
   co_await disk->rename(temporary, path);
   const std::size_t name = path.rfind('/');
-  co_await disk->sync_directory(name == std::string::npos ? "."
-                                                          : path.substr(0, std::max<std::size_t>(name, 1)));
+  const std::string directory =
+      name == std::string::npos ? "." : path.substr(0, std::max<std::size_t>(name, 1));
+  co_await disk->sync_directory(directory);
   co_return Result<void>();
 }
 

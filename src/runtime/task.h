@@ -9,7 +9,7 @@
 // - In any other coroutine `co_await` of a Task<Result<T>> gives the Result<T>.
 // - Parameters by value, unless the callee is awaited in the same full expression by somebody who owns
 //   the argument. No capturing coroutine lambdas.
-// - g++: do not put a braced initialiser list into the same full expression as co_await.
+// - GCC evaluates co_await wrongly in some conditions and braces. tools/lint finds those.
 // Exceptions do not cross a coroutine: one that escapes terminates the process.
 #pragma once
 

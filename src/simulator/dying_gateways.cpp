@@ -50,9 +50,8 @@ Task<void> DyingGateways::mount(ExtraMachine* machine, bool leaves_locks) {
 Task<bool> DyingGateways::take(GroupPtr group, ExtraMachine* machine, client::HandleId handle, bool reclaim) {
   client::FileSystem& files = machine->mount->files();
   const runtime::Instant asked = now();
-  const Result<bool> got =
-      co_await (reclaim ? files.reclaim_lock(handle, the_lock()) : files.set_lock(handle, the_lock()))
-          .result();
+  auto step = reclaim ? files.reclaim_lock(handle, the_lock()) : files.set_lock(handle, the_lock());
+  const Result<bool> got = co_await std::move(step).result();
   if (!got || !*got) co_return false;
   if (now() >= group->kept_until) group->kept_from = now();
   // The session was alive when the lock was given, which was after the question.
@@ -76,8 +75,10 @@ Task<void> DyingGateways::run_gateway(GroupPtr group) {
   }
   group->file = file->inode.id;
   const u64 times = group->random.between(1, 5);
-  for (u64 i = 0; i < times && co_await take(group, &self, file->handle, false); ++i)
+  for (u64 i = 0; i < times; ++i) {
+    if (!co_await take(group, &self, file->handle, false)) break;
     co_await self.node->executor().sleep(group->random.between_times(1ms, 1s));
+  }
   workload_.note(fmt::format("GATEWAY {} ends, and leaves its lock", self.node->name()));
   group->gateway_ended = true;
   if (group->random.coin()) {
@@ -100,8 +101,10 @@ Task<void> DyingGateways::run_heir(GroupPtr group) {
   CFS_PROBE(sim_lock_reclaimed, "a lock of a gateway that has ended is reclaimed through another one");
   workload_.note(fmt::format("GATEWAY {} has the lock", self.node->name()));
   const u64 times = group->random.between(1, 5);
-  for (u64 i = 0; i < times && co_await take(group, &self, file->handle, false); ++i)
+  for (u64 i = 0; i < times; ++i) {
+    if (!co_await take(group, &self, file->handle, false)) break;
     co_await self.node->executor().sleep(group->random.between_times(1ms, 1s));
+  }
   group->kept_until = {};  // it may be gone before the answer comes
   (void)co_await files.unlock(file->handle, the_lock()).result();
 }

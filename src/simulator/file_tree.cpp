@@ -77,9 +77,12 @@ struct TreeChanger {
     if (choice == 8)
       co_await files.set_xattr(inode.id, "user." + node.name, Buffer::copy_of(path), meta::XattrMode::set);
     if (choice == 9) co_await files.rename(move);
-    if (choice >= 10)
-      co_await (inode.type == FileType::directory ? files.remove_directory(parent, move.old_name, node.caller)
-                                                  : files.unlink(parent, move.old_name, node.caller));
+    if (choice >= 10) {
+      auto step = inode.type == FileType::directory
+                      ? files.remove_directory(parent, move.old_name, node.caller)
+                      : files.unlink(parent, move.old_name, node.caller);
+      co_await std::move(step);
+    }
     co_return Result<void>();
   }
 

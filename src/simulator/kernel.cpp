@@ -114,9 +114,10 @@ runtime::Task<Result<Buffer>> Kernel::read_file(client::HandleId handle, InodeId
   if (!got) {
     client::FileSystem& settled = files();
     const access::fuse::Transfer at{inode, handle, offset};
-    got = co_await (!keeps_       ? settled.read(handle, offset, length)
-                    : fills_cache ? cache_->read_pages(at, length)
-                                  : cache_->read_direct(at, length));
+    auto step = !keeps_       ? settled.read(handle, offset, length)
+                : fills_cache ? cache_->read_pages(at, length)
+                              : cache_->read_direct(at, length);
+    got = co_await std::move(step);
   }
   lend(inode);
   co_return Buffer::join(got->pieces);
@@ -129,9 +130,10 @@ runtime::Task<Result<void>> Kernel::write_file(client::HandleId handle, InodeId 
   if (co_await std::move(ask)) co_return Result<void>();
   client::FileSystem& settled = files();
   const access::fuse::Transfer at{inode, handle, offset};
-  co_await (!keeps_                    ? settled.write(handle, offset, std::move(data))
-            : direct_.contains(handle) ? cache_->write_direct(at, std::move(data), false)
-                                       : cache_->write_cached(at, std::move(data), false));
+  auto step = !keeps_                    ? settled.write(handle, offset, std::move(data))
+              : direct_.contains(handle) ? cache_->write_direct(at, std::move(data), false)
+                                         : cache_->write_cached(at, std::move(data), false);
+  co_await std::move(step);
   if (borrowers_) files_.lending().lend_for_writing(handle);
   co_return Result<void>();
 }
@@ -306,9 +308,8 @@ runtime::Task<Result<client::Inode>> Kernel::truncate(InodeId inode, u64 size) {
   client::AttributeChange change;
   change.size = size;
   client::FileSystem& settled = files();
-  Result<client::Inode> done =
-      co_await (keeps_ ? cache_->truncate(inode, change, false) : settled.set_attributes(inode, change))
-          .result();
+  auto step = keeps_ ? cache_->truncate(inode, change, false) : settled.set_attributes(inode, change);
+  Result<client::Inode> done = co_await std::move(step).result();
   if (!keeps_) co_return done;
   File& file = known(inode);
   distrust(file);
@@ -323,9 +324,8 @@ runtime::Task<Result<client::Inode>> Kernel::truncate(InodeId inode, u64 size) {
 runtime::Task<Result<void>> Kernel::allocate(client::HandleId handle, InodeId inode,
                                              client::AllocateRequest request) {
   client::FileSystem& settled = files();
-  Result<void> done =
-      co_await (keeps_ ? cache_->allocate(inode, handle, request) : settled.allocate(handle, request))
-          .result();
+  auto step = keeps_ ? cache_->allocate(inode, handle, request) : settled.allocate(handle, request);
+  Result<void> done = co_await std::move(step).result();
   if (!keeps_) co_return done;
   File& file = known(inode);
   distrust(file);

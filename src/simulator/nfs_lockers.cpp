@@ -99,8 +99,10 @@ Task<void> NfsLockers::use(Locker* self, Buffer root) {
     if (!got || *got != Status::ok) continue;
     if (random_.chance(200'000))
       crash_();
-    else if (random_.chance(300'000))  // unresponsive for longer than its lease, or than locks are kept
-      co_await machine_.executor().sleep(self->denies != 0 ? 2 * kNfsSurelyKept : meta::kLocksLeft + 40s);
+    else if (random_.chance(300'000)) {  // unresponsive for longer than its lease, or than locks are kept
+      const runtime::Duration silence = self->denies != 0 ? 2 * kNfsSurelyKept : meta::kLocksLeft + 40s;
+      co_await machine_.executor().sleep(silence);
+    }
     co_await pause(3s);
     // The client may have lost its session, and reclaims the lock with this.
     if (self->lost || random_.coin()) (void)co_await lock(self, false).result();

@@ -134,10 +134,11 @@ Task<void> NfsUsers::run_user(GroupPtr group) {
   for (u64 number = 0;; ++number) {
     std::string name = fmt::format("{}-{}", group->user.node->name(), number);
     const u64 what = group->random.between(0, 7);
-    co_await (what == 0   ? use_directory(group, std::move(name))
-              : what == 1 ? use_symlink(group, std::move(name))
-              : what == 2 ? use_file_of_mount(group, std::move(name))
-                          : use_file(group, std::move(name)));
+    auto step = what == 0   ? use_directory(group, std::move(name))
+                : what == 1 ? use_symlink(group, std::move(name))
+                : what == 2 ? use_file_of_mount(group, std::move(name))
+                            : use_file(group, std::move(name));
+    co_await std::move(step);
     co_await group->user.node->executor().sleep(group->random.between_times(1ms, 1s));
   }
 }

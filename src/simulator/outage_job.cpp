@@ -51,7 +51,8 @@ runtime::Task<Result<std::vector<client::DirectoryEntry>>> list_whole(client::Fi
   const client::HandleId handle = co_await files->open_directory(directory);
   std::vector<client::DirectoryEntry> all;
   for (;;) {
-    const auto page = co_await files->read_directory(handle, all.empty() ? 0 : all.back().cookie, false);
+    const u64 cookie = all.empty() ? 0 : all.back().cookie;
+    const auto page = co_await files->read_directory(handle, cookie, false);
     if (page.entries.empty()) break;
     all.insert(all.end(), page.entries.begin(), page.entries.end());
   }
@@ -130,7 +131,8 @@ OutageJob::Task<void> OutageJob::round() {
   contest_ = {.name = {shared_directory_, fmt::format("c{}", ++serial_)}, .locked = lock.inode.id};
   // The first change of a name reports the last round's conflict, and the second gets the delegation.
   (void)co_await files.make_node(outage_node(Name(shared_directory_, fmt::format("x{}", serial_)))).result();
-  co_await files.make_node(outage_node(one_in(2) ? contest_.name : Name(shared_directory_, lock_file.name)));
+  const Name made = one_in(2) ? contest_.name : Name(shared_directory_, lock_file.name);
+  co_await files.make_node(outage_node(made));
   co_await files.fsync(lock.handle);
 
   std::string scratch_content;
@@ -140,7 +142,8 @@ OutageJob::Task<void> OutageJob::round() {
   for (u64 turn = 0; turn < turns; ++turn) {
     if (turn == strike_at) strike();
     if (turn == contest_at) co_await contest(lock.handle);
-    co_await (one_in(6) ? edit(scratch.handle, &scratch_content) : change_own_file());
+    auto step = one_in(6) ? edit(scratch.handle, &scratch_content) : change_own_file();
+    co_await std::move(step);
     if (one_in(3)) co_await writer_.node->executor().sleep(random_.between_times(0ms, 60ms));
   }
   while (cluster_.world().now() < healed_) co_await writer_.node->executor().sleep(1s);
@@ -289,8 +292,9 @@ OutageJob::Task<void> OutageJob::verify() {
   if (contest_.rival_wrote) merged.replace(0, kRivalBytes.size(), kRivalBytes);
   if (contest_.rival_wrote && !found.starts_with(kRivalBytes))
     complain_("an earlier write has replaced the rival's synced bytes");
-  else if (found != merged && !(contest_.rival_wrote && co_await is_recovered(found)))
-    complain_("a closed file of a living writer is neither in place nor in lost+found");
+  else if (found != merged)
+    if (!contest_.rival_wrote || !co_await is_recovered(found))
+      complain_("a closed file of a living writer is neither in place nor in lost+found");
   co_return co_await try_lock().result();
 }
 

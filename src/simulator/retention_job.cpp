@@ -113,9 +113,9 @@ auto RetentionJob::retain_new_file() -> Task<void> {
     co_await closed;
   }
   // A client that lost its session reports what it could not write at its next sync.
-  if (!file.state.ends_with(content) && co_await writer.sync_all().result() &&
-      writer.lease_stats().sessions_lost == 0)
-    complain_(fmt::format("{} is retained without what was written to it", file.name));
+  if (!file.state.ends_with(content) && co_await writer.sync_all().result())
+    if (writer.lease_stats().sessions_lost == 0)
+      complain_(fmt::format("{} is retained without what was written to it", file.name));
   kept_.push_back(std::move(file));
   co_return Result<void>();
 }

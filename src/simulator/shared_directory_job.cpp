@@ -16,7 +16,7 @@ SharedDirectoryJob::SharedDirectoryJob(Cluster& cluster, std::string name, sim::
     : cluster_(cluster), name_(std::move(name)), complain_(std::move(complain)) {
   while (programs_.size() < kSharingPrograms)
     programs_.emplace_back(sim::RandomStream(random.next(), "program"));
-  for (u64 number = 0; Program & program : programs_) {
+  for (u64 number = 0; Program& program : programs_) {
     program.machine.start(cluster.world(), fmt::format("{}.{}", name_, number++));
     program.machine.scope->spawn(run(&program));
   }

@@ -22,7 +22,8 @@ SiteUser::Task<client::NewNode> node_at(client::FileSystem* files, std::string p
 SiteUser::Task<client::Opened> open_node(client::FileSystem* files, client::NewNode node) {
   const Result<client::Inode> found = co_await files->lookup(node.parent, node.name).result();
   const client::OpenFlags flags{true, true};
-  co_return co_await (found ? files->open(found->id, flags) : files->create_file(node, flags)).result();
+  auto step = found ? files->open(found->id, flags) : files->create_file(node, flags);
+  co_return co_await std::move(step).result();
 }
 
 SiteUser::Task<std::string> read_text(client::FileSystem* files, client::HandleId handle, u64 offset,
@@ -41,8 +42,8 @@ SiteUser::Task<void> write_and_hold(SiteUser* user, client::Opened file) {
   co_await files.fsync(file.handle);
   if ((co_await files.get_attributes(file.inode.id)).nlink == 0) co_return Result<void>();
   co_await executor.sleep(user->random.between_times(1s, 6s));
-  const bool is_intact = co_await read_text(&files, file.handle, 0, text.size()) == text &&
-                         (co_await files.get_attributes(file.inode.id)).nlink != 0;
+  bool is_intact = co_await read_text(&files, file.handle, 0, text.size()) == text;
+  if (is_intact) is_intact = (co_await files.get_attributes(file.inode.id)).nlink != 0;
   if (!is_intact && faults == user->ledger.node_faults)
     user->complain("another site has deleted or overwritten a file that is open for writing");
   co_return Result<void>();

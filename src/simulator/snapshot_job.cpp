@@ -71,7 +71,8 @@ auto SnapshotJob::work() -> Task<void> {
     if (choice == 6) co_await remove(any_snapshot());
     if (choice == 7) co_await machine_.node->executor().sleep(random_.between_times(1s, 40s));  // for purges
     const std::string one = any_snapshot(), other = any_snapshot();
-    co_await (random_.coin() ? verify(one) : diff(one, other));
+    auto step = random_.coin() ? verify(one) : diff(one, other);
+    co_await std::move(step);
     if (feed_) co_await replay_feed(one, other);
   }
   if (feed_) co_await end_feed();

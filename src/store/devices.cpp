@@ -250,7 +250,8 @@ Task<Result<void>> pair_one_disk(runtime::Env& env, DeviceDirectories directorie
                     "them",
                     directories.data, directories.fast));
   CFS_PROBE(store_device_replaced, "a lost device of two is replaced");
-  co_await give_partner(env, directories, data ? *found.data.superblock : *found.fast.superblock);
+  const auto& present = data ? *found.data.superblock : *found.fast.superblock;
+  co_await give_partner(env, directories, present);
   co_return Result<void>();
 }
 }  // namespace

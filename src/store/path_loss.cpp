@@ -26,8 +26,8 @@ runtime::Task<bool> has_left_its_path(runtime::File* original) {
 struct PathCheck {
   runtime::Task<std::optional<std::string>> find_lost_path() {
     if (co_await has_left_its_path(original.get())) co_return watched.path;
-    if (co_await has_left_its_path(last_file.get()) && is_required(last_name))
-      co_return watched.path + "/" + last_name;
+    if (co_await has_left_its_path(last_file.get()))
+      if (is_required(last_name)) co_return watched.path + "/" + last_name;
     const std::vector<std::string> names = watched.required();
     if (names.empty()) co_return std::nullopt;
     const std::set<std::string> due{names.back(), names[round++ % names.size()]};

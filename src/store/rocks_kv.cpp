@@ -407,9 +407,10 @@ class RocksKv final : public RocksReader, public Rewritable, public Compactable 
   runtime::Task<Result<std::vector<KvFile>>> stale_files() override {
     auto status = std::make_shared<rocksdb::Status>();
     auto found = std::make_shared<std::vector<KvFile>>();
-    co_await env_.offload().run([directory = db_->GetName(), version = cipher_ ? cipher_->version() : 0,
-                                 found,
-                                 status] { *status = detail::find_stale_files(directory, version, *found); });
+    const auto version = cipher_ ? cipher_->version() : 0;
+    co_await env_.offload().run([directory = db_->GetName(), version, found, status] {
+      *status = detail::find_stale_files(directory, version, *found);
+    });
     if (!status->ok()) co_return fail(error_of(*status, directory_));
     co_return std::move(*found);
   }

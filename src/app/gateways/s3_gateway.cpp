@@ -167,8 +167,8 @@ runtime::Task<Result<void>> listen_for_s3(runtime::Reactor& reactor, const S3Opt
                                           MetricsPage& metrics) {
   runtime::Env& env = reactor.env();
   std::string certificate;
-  http::ServerOptions http_options{options.address, co_await load_s3_tls(options, certificate),
-                                   access::s3::kHttpLimits};
+  auto tls = co_await load_s3_tls(options, certificate);
+  http::ServerOptions http_options{options.address, std::move(tls), access::s3::kHttpLimits};
   http_options.uses_all_reactors = true;
   co_await metrics.apply(options.metrics);
   const auto server = co_await http::Server::start(

@@ -118,11 +118,11 @@ runtime::Task<Result<MountAnswer>> answer(Mount& mount, AskedMount asked) {
   }
   const auto& speaks_for = mount.options.session.speaks_for;
   if (speaks_for && !speaks_for(asked.caller.uid)) asked.caller = {meta::kNobody, meta::kNobody, {}};
-  if (asked.question.locate)
-    out.location = co_await answer_location(
-        files, mount.options.failover ? std::nullopt : std::optional(mount.options.spec.id), asked.caller,
-        std::move(*asked.question.locate));
-  else if (asked.question.search)
+  if (asked.question.locate) {
+    const auto cluster_id = mount.options.failover ? std::nullopt : std::optional(mount.options.spec.id);
+    out.location =
+        co_await answer_location(files, cluster_id, asked.caller, std::move(*asked.question.locate));
+  } else if (asked.question.search)
     out.search = co_await search_for_user(mount, std::move(asked));
   else if (asked.question.quota.asked)
     out.quota = co_await answer_quota(env, files, asked.caller, std::move(asked.question.quota));

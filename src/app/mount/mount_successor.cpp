@@ -65,7 +65,8 @@ runtime::Task<Result<void>> wait_for_cluster(Mount& mount, client::ClusterMount*
 // Most successors connect at once, and then the kernel resends only to their session.
 runtime::Task<void> release_killed_until(Mount& mount, runtime::Event* connected) {
   runtime::Env& env = mount.reactor.env();
-  if (co_await connected->wait_until(env.now() + 500ms) || !is_mounted(mount)) co_return;
+  if (co_await connected->wait_until(env.now() + 500ms)) co_return;
+  if (!is_mounted(mount)) co_return;
   // An older release may serve again, and must find its requests as it has left them.
   if (mount.recovery->life().phase == MountPhase::starting || !access::fuse::resend_requests(mount.fuse))
     co_return;
@@ -92,9 +93,11 @@ runtime::Task<Result<void>> commit_what_is_left(Mount& mount, client::ClusterMou
   runtime::Scope running(env.executor());
   if (client->files().is_recovering())
     running.spawn(runtime::set_after(client->files().recover(), recovered));
-  while (client->files().is_recovering() && !co_await recovered->wait_until(env.now() + kLastPatience))
+  while (client->files().is_recovering()) {
+    if (co_await recovered->wait_until(env.now() + kLastPatience)) break;
     if (mount.abandoned || !mount.recovery->has_pending_changes())
       co_return fail(Errc::cancelled, "it was unmounted before the cluster answered");
+  }
   co_await sync_until_durable(env, client->files(), &mount.abandoned);
   if (has_failed && !mount.abandoned) {
     const auto reported = std::make_shared<runtime::Event>(env.executor());

@@ -218,14 +218,15 @@ runtime::Task<void> follow_node_map(node::Node& node, const ServerOptions& optio
   constexpr std::chrono::milliseconds kInterval{500};
   u64 epoch = 0;
   do {
-    if (epoch == node.node_map().epoch) continue;
-    epoch = node.node_map().epoch;
-    if (!options.cluster_file.empty()) co_await save_peers(node, options);
-    if (node.node_map().find(options.node) != nullptr) continue;
-    log::warn("server",
-              "this node was removed from the cluster, so its server stops: disable the service; its "
-              "directories are no longer needed");
-    co_return;
+    if (std::exchange(epoch, node.node_map().epoch) != node.node_map().epoch) {
+      if (!options.cluster_file.empty()) co_await save_peers(node, options);
+      if (node.node_map().find(options.node) == nullptr) {
+        log::warn("server",
+                  "this node was removed from the cluster, so its server stops: disable the service; its "
+                  "directories are no longer needed");
+        co_return;
+      }
+    }
   } while (!co_await stopping.wait_until(runtime::next_round(node.env().now(), kInterval)));
 }
 

@@ -57,20 +57,20 @@ class FakeRouter final : public cluster::Router {
  public:
   explicit FakeRouter(runtime::Env& env) : env_(env) {
     meta::register_namespace(table_);
-    table_.add_command(meta::ChunkDeltas::kKind,
-                       [this](meta::ApplyContext&, const Buffer& body) -> Result<Buffer> {
-                         for (const auto& delta : wire::decode<meta::ChunkDeltas>(body)->deltas)
-                           references[delta.hash] += delta.references;
-                         return wire::encode(meta::Nothing{});
-                       });
-    table_.add_command(data::PinChunks::kKind,
-                       [this](meta::ApplyContext&, const Buffer& body) -> Result<Buffer> {
-                         data::ChunkPlaces places;
-                         for (const auto& hash : wire::decode<data::PinChunks>(body)->hashes)
-                           places.places.push_back({references[hash] > 0, {}, 0});
-                         places.valid_until = meta::Hlc{UINT64_MAX - 1};
-                         return wire::encode(places);
-                       });
+    table_.add_command(
+        meta::ChunkDeltas::kKind, [this](meta::ApplyContext&, const Buffer& body) -> Result<Buffer> {
+          for (auto result = wire::decode<meta::ChunkDeltas>(body); const auto& delta : result->deltas)
+            references[delta.hash] += delta.references;
+          return wire::encode(meta::Nothing{});
+        });
+    table_.add_command(
+        data::PinChunks::kKind, [this](meta::ApplyContext&, const Buffer& body) -> Result<Buffer> {
+          data::ChunkPlaces places;
+          for (auto result = wire::decode<data::PinChunks>(body); const auto& hash : result->hashes)
+            places.places.push_back({references[hash] > 0, {}, 0});
+          places.valid_until = meta::Hlc{UINT64_MAX - 1};
+          return wire::encode(places);
+        });
     service_ = meta::ShardService::create({env_, raft_, *this, methods, kv_, table_}, 1);
     meta::register_namespace(*service_, meta::TrashPolicy{std::chrono::hours(24)});
     CFS_CHECK(service_->add_shard(ShardId{0}, {NodeId{1}}).has_value());
@@ -181,7 +181,10 @@ class FakeChunks final : public data::ChunkIo {
                                          data::Source = data::Source::other) override {
     const int number = ++stores;
     if (storing_++ == 0) ++stores_after_pause;
-    if (delay.count() != 0) co_await env_.executor().sleep(stores_queue_up ? delay * storing_ : delay);
+    if (delay.count() != 0) {
+      const runtime::Duration pause = stores_queue_up ? delay * storing_ : delay;
+      co_await env_.executor().sleep(pause);
+    }
     --storing_;
     if (store_failure) co_return fail(*store_failure, "the fake store refuses");
     data::StoredChunks out;

@@ -66,7 +66,8 @@ class TrashTest : public ::testing::Test {
     if (inode == InodeId{}) return "(not there)";
     const Opened opened = run(fs->open(inode, OpenFlags{})).value();
     std::string out;
-    for (const Buffer& piece : run(fs->read(opened.handle, 0, 1_MiB)).value().pieces) out += piece.text();
+    for (auto result = run(fs->read(opened.handle, 0, 1_MiB)); const Buffer& piece : result.value().pieces)
+      out += piece.text();
     EXPECT_TRUE(run(fs->release(opened.handle)));
     return out;
   }

@@ -139,8 +139,9 @@ Task<Result<Inode>> FileSystem::set_attributes(InodeId inode, AttributeChange ch
   if (file != nullptr && may_wait(*state_, *file, change)) co_return keep_for_later(*state_, file, change);
   const bool in_order = change.size || change.modified || change.uid || change.gid;
   const bool is_open = file != nullptr && (in_order || !file->changes.empty()), empties = change.size == 0;
-  Inode changed = co_await (is_open ? apply_to_open(*state_, file, std::move(change))
-                                    : apply(*state_, inode, std::move(change)));
+  auto step =
+      is_open ? apply_to_open(*state_, file, std::move(change)) : apply(*state_, inode, std::move(change));
+  Inode changed = co_await std::move(step);
   if (empties) state_->files.forget_failure(inode);
   if (is_split(changed)) co_return co_await get_attributes(inode);
   co_return std::move(changed);

@@ -24,7 +24,11 @@ Task<Result<std::optional<u16>>> mode_instead(FileSystem& fs, State& state, Inod
   if (!acl || !acl->is_minimal()) co_return none;
   const FilePtr file = state.files.find(inode);
   if (file == nullptr && state.leases.held(inode) != LeaseMode::write) co_return none;
-  const Inode now = file != nullptr ? state.files.visible(*file) : co_await fs.get_attributes(inode);
+  Inode now;
+  if (file != nullptr)
+    now = state.files.visible(*file);
+  else
+    now = co_await fs.get_attributes(inode);
   co_return now.flags == 0 && now.type != FileType::symlink ? acl->apply_to(now.mode) : none;
 }
 }  // namespace

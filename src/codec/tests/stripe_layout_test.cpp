@@ -23,7 +23,7 @@ TEST(StripeLayout, PlacesHoldTheBytesAsked) {
     const std::size_t offset = between(rng, 0, segment.size());
     const std::size_t length = between(rng, 0, segment.size() - offset);
     std::string joined;
-    for (const StripeLayout::Place& place : layout.places(offset, length).value()) {
+    for (auto result = layout.places(offset, length); const StripeLayout::Place& place : result.value()) {
       ASSERT_LT(place.shard, k);
       ASSERT_GT(place.length, 0u);
       joined += shards[place.shard].slice(place.offset, place.length).text();

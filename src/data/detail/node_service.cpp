@@ -143,14 +143,15 @@ struct Core {
 };
 using CorePtr = std::shared_ptr<Core>;
 
-template <class Worker>
-Task<void> lead(CorePtr core, Worker Core::* worker, ShardId shard) {
-  co_await ((*core).*worker).run(shard);
+Task<void> keep_alive_during([[maybe_unused]] CorePtr core, Task<void> work) {
+  Task<void> running = std::move(work);  // a local, so that it ends before the parameter
+  co_await std::move(running);
 }
 template <class Worker>
 void add_task(meta::ShardService& service, CorePtr core, Worker Core::* worker) {
-  service.add_leader_task(
-      [core = std::move(core), worker](ShardId shard, Term) { return lead(core, worker, shard); });
+  service.add_leader_task([core = std::move(core), worker](ShardId shard, Term) {
+    return keep_alive_during(core, ((*core).*worker).run(shard));
+  });
 }
 
 // Procedures of the shards that this node leads.
@@ -479,7 +480,8 @@ class NodeServiceImpl final : public NodeService {
   }
 
   Task<Result<net::TypedReply<net::Empty>>> read_stored(StoredRead message) {
-    co_return net::TypedReply<net::Empty>{{}, co_await stored_reader_.read(message)};
+    Buffer bytes = co_await stored_reader_.read(message);
+    co_return net::TypedReply<net::Empty>{{}, std::move(bytes)};
   }
   Task<Result<net::TypedReply<net::Empty>>> expect(StoredExpect message) {
     stored_reader_.expect(message);

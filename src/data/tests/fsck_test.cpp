@@ -315,7 +315,8 @@ TEST(Fsck, NamesTheFilesThatHaveLostContent) {
     ask.inode = inode;
     ask.length = meta::kFileSizeMax;
     u64 bytes = 0;
-    for (const meta::Extent& extent : rig.wait(rig.router.call(ShardId{0}, ask))->extents) {
+    for (auto result = rig.wait(rig.router.call(ShardId{0}, ask));
+         const meta::Extent& extent : result->extents) {
       const codec::ChunkHash& hash = std::get<meta::ChunkRef>(extent.content).hash;
       if (keys.contains(std::string(as_text(std::as_bytes(std::span(hash.bytes)))))) bytes += extent.length;
     }

@@ -41,8 +41,8 @@ struct IndexRig {
 
   IndexRig() {
     for (u16 shard = 0; shard < 4; ++shard)
-      for (const SegmentRecord& record :
-           shards.call(ShardId{shard}, GrantSegments{SessionId{1}, 3, {}}, now)->records)
+      for (auto result = shards.call(ShardId{shard}, GrantSegments{SessionId{1}, 3, {}}, now);
+           const SegmentRecord& record : result->records)
         segments.push_back(record.id);
   }
   ShardId home(u64 n) { return meta::shard_of_chunk(hash_of(n), 4); }

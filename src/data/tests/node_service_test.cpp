@@ -480,7 +480,8 @@ struct FakeFiles {
     });
     shards.handle(meta::RewriteContents::kKind, [this](MiniShard&, const Buffer& body) -> Result<Buffer> {
       meta::RewriteContents::Reply reply;
-      for (const meta::CommitWrite& op : wire::decode<meta::RewriteContents>(body)->rewrites)
+      for (auto result = wire::decode<meta::RewriteContents>(body);
+           const meta::CommitWrite& op : result->rewrites)
         if (rewrite(op)) reply.done.push_back(op.inode);
       return wire::encode(reply);
     });

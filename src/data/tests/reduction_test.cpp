@@ -467,8 +467,8 @@ struct Commands {
   std::vector<SegmentId> segments;
 
   Commands() {
-    for (const SegmentRecord& record :
-         shards.call(ShardId{1}, GrantSegments{SessionId{1}, 4, {}}, now)->records)
+    for (auto result = shards.call(ShardId{1}, GrantSegments{SessionId{1}, 4, {}}, now);
+         const SegmentRecord& record : result->records)
       segments.push_back(record.id);
     for (u64 n = 1; n <= 4; ++n) refer(n, 1);
   }

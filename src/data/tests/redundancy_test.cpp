@@ -174,8 +174,8 @@ struct Commands {
 
   Commands() {
     shards.more = &all_commands();
-    for (const SegmentRecord& record :
-         shards.call(ShardId{1}, GrantSegments{SessionId{1}, 4, {}}, now)->records)
+    for (auto result = shards.call(ShardId{1}, GrantSegments{SessionId{1}, 4, {}}, now);
+         const SegmentRecord& record : result->records)
       segments.push_back(record.id);
   }
   Location at(u8 n, std::size_t segment, u32 length = 1000) { return {segments[segment], n * 1000u, length}; }

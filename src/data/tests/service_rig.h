@@ -102,7 +102,8 @@ inline Buffer edited(const Buffer& plain, u64 seed, int stretches = 3) {
   std::mt19937_64 random(seed);
   Buffer out = Buffer::copy_of(plain.span());
   for (int i = 0; i < stretches; ++i) {
-    const Buffer stretch = noise(random() % 30 + 1, random());
+    const u64 length = random() % 30 + 1;  // compilers differ in which argument they evaluate first
+    const Buffer stretch = noise(length, random());
     std::memcpy(out.data() + random() % (out.size() - stretch.size()), stretch.data(), stretch.size());
   }
   return out;

@@ -40,7 +40,8 @@ Task<void> Reader::resolve(meta::FeedEvent event, meta::Hlc at, std::vector<Chan
                 .time = meta::time_of(at),
                 .next = {at, continues ? changes->back().next.index + 1 : 1}};
   const meta::EntryName& name = event.to.name.empty() ? event.from : event.to;
-  change.path = co_await paths_.path_of(name.name.empty() ? meta::EntryName(event.inode, "") : name);
+  const meta::EntryName entry = name.name.empty() ? meta::EntryName(event.inode, "") : name;
+  change.path = co_await paths_.path_of(entry);
   if (!event.to.name.empty() && !event.from.name.empty())
     change.old_path = co_await paths_.path_of(event.from);
   paths_.apply(event);

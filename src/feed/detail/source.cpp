@@ -25,7 +25,8 @@ Task<meta::Feed> start_feed(const Source* source) {
   // Transactions that were planned without events are prepared after one round, and have ended after the
   // next.
   co_await source->now();
-  const meta::StartFeed start{source->volume.id, meta::Hlc{(co_await source->now()).at.value - 1}};
+  const meta::Hlc now = (co_await source->now()).at;
+  const meta::StartFeed start{source->volume.id, meta::Hlc{now.value - 1}};
   co_return co_await source->router.call(ShardId{0}, start);
 }
 

@@ -21,9 +21,9 @@ Task<void> run_kv_batch(Session* session, InodeId directory, std::shared_ptr<KvB
                         int timeout_ms) {
   const runtime::Instant began = session->env.now();
   kv::Batch& batch = shared->batch;
-  co_await session->cache->run(
-      directory, &batch,
-      timeout_ms < 0 ? runtime::Instant::never() : began + std::chrono::milliseconds(timeout_ms));
+  const runtime::Instant deadline =
+      timeout_ms < 0 ? runtime::Instant::never() : began + std::chrono::milliseconds(timeout_ms);
+  co_await session->cache->run(directory, &batch, deadline);
   if (batch.operation != kv::Operation::lookup)
     for (const kv::Entry& entry : batch.entries)
       session->connection.record(

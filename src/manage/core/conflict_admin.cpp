@@ -66,10 +66,10 @@ struct Resolver {
   }
 
   Task<void> remove(Entry at) const {
-    const Result<void> done = co_await (at.inode.type == FileType::directory
-                                            ? files.remove_directory(at.directory, at.name, Caller())
-                                            : files.unlink(at.directory, at.name, Caller(), at.inode.id))
-                                  .result();
+    auto step = at.inode.type == FileType::directory
+                    ? files.remove_directory(at.directory, at.name, Caller())
+                    : files.unlink(at.directory, at.name, Caller(), at.inode.id);
+    const Result<void> done = co_await std::move(step).result();
     co_return done || done.error().code != Errc::not_empty
         ? done
         : fail(by_hand("that would delete a directory with files"));
@@ -121,12 +121,12 @@ struct Resolver {
       co_return fail(
           Errc::conflict,
           fmt::format("its user and group ids are those of the site {}; run this there", loser.site));
-    if (key.starts_with(site::kXattr))
-      co_return co_await (
-          loser.value.empty()
-              ? files.remove_xattr(inode, name)
-              : files.set_xattr(inode, name, Buffer::copy_of(loser.value.substr(1)), meta::XattrMode::set))
-          .result();
+    if (key.starts_with(site::kXattr)) {
+      auto step = loser.value.empty() ? files.remove_xattr(inode, name)
+                                      : files.set_xattr(inode, name, Buffer::copy_of(loser.value.substr(1)),
+                                                        meta::XattrMode::set);
+      co_return co_await std::move(step).result();
+    }
     const u32 number = site::number_of({{key, loser}}, key);
     client::AttributeChange change;
     if (key == site::kMode) change.mode = number;

@@ -69,9 +69,10 @@ site::Task<site::Paired> pair_volume(site::Admin admin, site::PairRequest reques
   const auto is_connecting = [](const site::PairStatus& each) {
     return each.state == "starting" || each.state == "disconnected";
   };
-  for (int poll = 0; poll < 100 && std::ranges::any_of(co_await pair_statuses(admin, filter), is_connecting);
-       ++poll)
+  for (int poll = 0; poll < 100; ++poll) {
+    if (!std::ranges::any_of(co_await pair_statuses(admin, filter), is_connecting)) break;
     co_await admin.env.executor().sleep(200ms);
+  }
   co_return paired;
 }
 

@@ -22,7 +22,8 @@ runtime::Task<void> report_unrecorded_reads(runtime::Env* env, cluster::Router* 
         !noted && (noted.error().code == Errc::unsupported || noted.error().code == Errc::access_denied);
     if (!is_older) runtime::report_outcome("unrecorded_reads", noted);
     if (noted) backoff.reset();
-    co_await env->executor().sleep(noted ? kInterval : backoff.next());
+    const runtime::Duration pause = noted ? kInterval : backoff.next();
+    co_await env->executor().sleep(pause);
   }
 }
 

@@ -235,7 +235,8 @@ runtime::Task<Result<VolumeInfo>> change_volume(VolumeAdmin admin, std::string n
     co_return fail(Errc::not_permitted,
                    "a volume's tenant and dedupe domain are fixed: create a new volume and copy the files");
   const VolumeInfo now = co_await describe_volume(admin.router, std::move(name));
-  const meta::SetVolumePolicies request{now.volume.id, co_await policy.applied_to(now)};
+  auto applied = co_await policy.applied_to(now);
+  const meta::SetVolumePolicies request{now.volume.id, std::move(applied)};
   co_await check_page_cache_known(admin.router, policy.set.page_cache);
   if (policy.set.audit == AuditPolicy::off) co_await record_last_changes(admin, now, "stays audited");
   const Result<meta::Nothing> done = co_await admin.router.call(ShardId{0}, request).result();

@@ -184,8 +184,12 @@ runtime::Task<Result<void>> check_continues(audit::Log log, audit::Line last) {
 runtime::Task<Result<void>> verify_log(runtime::Env& env, cluster::Router& router, const AuditFlags& flags) {
   std::optional<Export> exported;
   if (!flags.export_file.empty()) exported = co_await read_export(flags.export_file);
-  const audit::Log log =
-      exported ? audit::Log(router, exported->log) : co_await open_log(env, router, flags.volume);
+  std::optional<audit::Log> opened;
+  if (exported)
+    opened.emplace(router, exported->log);
+  else
+    opened.emplace(co_await open_log(env, router, flags.volume));
+  const audit::Log& log = *opened;
   if (exported) co_await check_continues(log, exported->chain.last());
   const meta::AuditHead head = co_await log.head();
   audit::Chain chain;

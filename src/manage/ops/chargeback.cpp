@@ -84,7 +84,8 @@ class Charges {
 Reply get_chargeback(Context* context, Call call) {
   const std::string given = text_of(call, "month");
   const u32 present = events::month_at(context->env.wall_now().ns / 1'000'000'000);
-  const u32 month = given == "this" ? present : given == "last" ? present - 1 : co_await parse_month(given);
+  u32 month = given == "last" ? present - 1 : present;
+  if (given != "this" && given != "last") month = co_await parse_month(given);
   if (call.flag("fresh")) co_await record_usage(context->cluster());
   const auto month_seconds = static_cast<u64>(events::month_begin(month + 1) - events::month_begin(month));
   Charges charges(text_of(call, "by"), month_seconds);

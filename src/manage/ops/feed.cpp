@@ -220,7 +220,8 @@ class Delivery {
 feed::Task<void> dispatch(runtime::Env* env, cluster::Router* router, const cluster::ClusterSpec* spec,
                           const ChangesFlags* flags) {
   const meta::FindVolume find{flags->target.substr(0, flags->target.find('/'))};
-  const feed::Source source{*env, *router, co_await router->call(ShardId{0}, find)};
+  auto volume = co_await router->call(ShardId{0}, find);
+  const feed::Source source{*env, *router, std::move(volume)};
   Delivery delivery(*spec, source, *flags);
   Result<void> done;
   if (flags->list_consumers)

@@ -247,7 +247,8 @@ Result<void> bring_back(const FlashFlags& options, Console& console,
   TRY(walk_files(
       options.paths,
       [&](const WalkedFile& file) -> Result<void> {
-        line.show(is_pin ? "pinned:" : "looked at:", ++done, std::max(done, total));
+        ++done;
+        line.show(is_pin ? "pinned:" : "looked at:", done, std::max(done, total));
         if (const Result<void> changed = change(file); !changed) {
           troubles.add(changed.error());
           return {};

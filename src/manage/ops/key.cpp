@@ -122,7 +122,8 @@ Task<Result<void>> print_keys(KeyAdmin& admin, const KeyFlags& flags, std::vecto
   if (data) all["data"] = data_keys_json(*data);
   if (!flags.json && flags.node.empty())
     fmt::print("file data: {}\n", data ? data_keys_text(*data) : data.error().text);
-  const std::size_t indexes = data ? co_await count_search_indexes(admin.cluster.router.get()) : 0;
+  std::size_t indexes = 0;
+  if (data) indexes = co_await count_search_indexes(admin.cluster.router.get());
   if (data) all["plaintext_indexes"] = indexes;
   if (!flags.json && indexes != 0)
     fmt::print(

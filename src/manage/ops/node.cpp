@@ -115,7 +115,8 @@ Reply empty_node(Context* context, NodeId node, bool leave, bool waits) {
 template <bool kLeave>
 Reply drain_node(Context* context, Call call) {
   const NodeId node = co_await node_of(context, call);
-  co_return co_await empty_node(context, node, kLeave, context->console != nullptr && !call.flag("no_wait"));
+  const bool waits = context->console != nullptr && !call.flag("no_wait");
+  co_return co_await empty_node(context, node, kLeave, waits);
 }
 
 // The others must not become too few, so the new node comes first.

@@ -84,8 +84,8 @@ Reply advance_secret(Context* context, Call call) {
   }
   std::array<std::byte, 32> random;
   context->env.random().fill_secret(random);
-  co_await replace_secret_in(file, spec.secret,
-                             kFinish ? secrets.with_current_retired() : secrets.with_next(hex_text(random)));
+  const auto changed = kFinish ? secrets.with_current_retired() : secrets.with_next(hex_text(random));
+  co_await replace_secret_in(file, spec.secret, changed);
   context->show(fmt::format(
       "{} now admits {}.\n"
       "1. Copy it to every machine that should keep it, and replace your offline copy.\n"

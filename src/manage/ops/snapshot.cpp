@@ -109,7 +109,8 @@ Reply on_snapshots(Context* context, Call call) {
 // These act on a whole snapshot, so a path must not suggest that only a part is meant.
 runtime::Task<Result<void>> check_whole(SnapshotAdmin admin, std::string name, std::string given_path) {
   const std::string path = co_await client::normalize_volume_path(given_path);
-  if (path.empty() || (!name.empty() && (co_await admin.find(name)).path == path)) co_return Result<void>();
+  if (path.empty()) co_return Result<void>();
+  if (!name.empty() && (co_await admin.find(name)).path == path) co_return Result<void>();
   co_return fail(Errc::invalid_argument, "this acts on a whole snapshot; write VOLUME@NAME without a path");
 }
 

@@ -121,7 +121,7 @@ Reply get_status(Context* context, Call) {
 Reply list_nodes(Context* context, Call) {
   Json status = co_await current_status(context->gateway->view);
   const cluster::ClusterMap& map = context->gateway->view.status->map;
-  for (std::size_t index = 0; Json & node : status["nodes"]) {
+  for (std::size_t index = 0; Json& node : status["nodes"]) {
     const NodeId id{node["id"].get<u16>()};
     const auto is_among = [id](const std::vector<NodeId>& nodes) {
       return std::ranges::count(nodes, id) != 0;

@@ -224,8 +224,8 @@ Reply restore_trash(Context* context, Call call) {
   const auto entry = std::ranges::find(trash.entries(), InodeId{id}, &client::Trashed::inode);
   if (entry == trash.entries().end()) co_return fail(Errc::not_found, "the trash has no entry with this id");
   const bool is_tree = entry->is_directory();
-  const client::Restored done =
-      co_await trash.restore(entry->path, is_tree ? InodeId() : entry->inode, is_tree, text_of(call, "to"));
+  const InodeId inode = is_tree ? InodeId() : entry->inode;
+  const client::Restored done = co_await trash.restore(entry->path, inode, is_tree, text_of(call, "to"));
   if (!done.failures.empty())
     co_return fail(Errc::conflict, fmt::format("{} files restored, {} failed; the first: {}", done.files,
                                                done.failures.size(), done.failures[0]));

@@ -147,8 +147,9 @@ Task<void> StubFiller::flatten(ShardId shard, Term) {
         runtime::report_outcome("clone_flatten",
                                 co_await service_.propose_op(shard, EndClone(volume_in(row.key))), shard);
     // Clients get at least half of the time.
-    co_await env.executor().sleep(cursor.empty() ? 100ms
-                                                 : std::min<runtime::Duration>(env.now() - began + 1ms, 1s));
+    const runtime::Duration pause =
+        cursor.empty() ? 100ms : std::min<runtime::Duration>(env.now() - began + 1ms, 1s);
+    co_await env.executor().sleep(pause);
   }
 }
 

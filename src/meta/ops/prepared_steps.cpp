@@ -47,7 +47,7 @@ Result<StepEvents> try_out(const NamespaceService& leader, const ShardMachine& m
   DryRun dry(machine.reader(), machine.last_hlc(), op.session);
   const bool limited = dry.get(limited_key()).has_value();
   StepEvents events;
-  for (u32 index = 0; Step & step : op.steps) {
+  for (u32 index = 0; Step& step : op.steps) {
     if (machine.may_have_feed()) dry.note_events_in(events[index++]);
     if (step.kind == SpanningStep::kKind) {
       TRY_ASSIGN(StepShare share, share_of(dry, step, op.payers));

@@ -249,8 +249,10 @@ class PurgeRequest {
       const Result<Buffer> done =
           co_await leader_.coordinator().run(led_->shard, {}, std::move(work)).result();
       // The decision may still be applied, and no client may get the file before that.
-      while (is_proposed && !done && !led_->over && !co_await settle().result())
+      while (is_proposed && !done && !led_->over) {
+        if (co_await settle().result()) break;
         co_await env_.executor().sleep(100ms);
+      }
       if (finding.verdict == PurgeVerdict::due)
         finding.verdict = done ? PurgeVerdict::removed : PurgeVerdict::unknown;
     }

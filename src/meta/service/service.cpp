@@ -112,8 +112,11 @@ Service::Service(Parts parts, u16 shard_count)
     const ShardId shard = message.shard;
     const u16 kind = message.kind;
     const SessionId session = message.id.session;
-    cluster::ShardReply reply =
-        allowed ? co_await self->execute(std::move(message)) : reply_of(fail(allowed.error()));
+    cluster::ShardReply reply;
+    if (allowed)
+      reply = co_await self->execute(std::move(message));
+    else
+      reply = reply_of(fail(allowed.error()));
     if (!reply.grants.leases.empty()) self->leases_.note_granted_over(session, asked.channel);
     hide_other_volumes(*asked.from, kind, reply);
     reply.hlc = self->feed_clock(shard).value;

@@ -99,7 +99,7 @@ struct World {
   // Sums up the costs from the inodes themselves.
   Sums costs() {
     Sums out;
-    for (const auto& row : shard.ask(AuditInodes{{}, 65536})->rows) {
+    for (auto result = shard.ask(AuditInodes{{}, 65536}); const auto& row : result->rows) {
       const i64 bytes = static_cast<i64>((row.inode.allocated_bytes + 511) / 512 * 512);
       const std::pair<QuotaKind, u64> who[] = {{QuotaKind::volume, row.inode.volume.value},
                                                {QuotaKind::user, row.inode.uid},

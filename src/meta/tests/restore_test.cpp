@@ -18,7 +18,7 @@ std::vector<Row> all_rows(raft::SnapshotSource& source) {
     const Result<Buffer> piece = source.next();
     EXPECT_TRUE(piece.has_value());
     if (!piece || piece->empty()) return out;
-    for (Row& row : *rows_in_piece(*piece)) out.push_back(std::move(row));
+    for (auto result = rows_in_piece(*piece); Row& row : *result) out.push_back(std::move(row));
   }
 }
 

@@ -29,7 +29,7 @@ std::unique_ptr<ShardCut> cut(OneShard& shard, u64 number, u64 since = 0) {
 Rows rows_of(raft::SnapshotSource& source) {
   Rows out;
   for (Buffer piece = *source.next(); !piece.empty(); piece = *source.next())
-    for (Row& row : *rows_in_piece(piece))
+    for (auto result = rows_in_piece(piece); Row& row : *result)
       if (row.key != applied_key() && row.key != hlc_key() && row.key != log_changes_key())
         out.emplace(std::move(row.key), std::move(row.value));
   return out;

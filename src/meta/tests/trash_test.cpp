@@ -203,7 +203,7 @@ TEST(Trash, keeps_what_a_directory_was) {
 TEST(Trash, is_no_leak) {
   World world;
   const InodeId id = world.removed("f");
-  for (const auto& row : world.shard.ask(AuditInodes{})->rows)
+  for (auto result = world.shard.ask(AuditInodes{}); const auto& row : result->rows)
     if (row.inode.id == id) EXPECT_TRUE(row.orphan);
 }
 

@@ -28,7 +28,8 @@ Errc remove(Cluster& cluster, const std::string& name, bool purge) {
 }
 std::vector<std::string> names(Cluster& cluster) {
   std::vector<std::string> out;
-  for (const Volume& volume : cluster.call(kRecords, ListVolumes{})->volumes) out.push_back(volume.name);
+  for (auto result = cluster.call(kRecords, ListVolumes{}); const Volume& volume : result->volumes)
+    out.push_back(volume.name);
   return out;
 }
 InodeId file_in(Cluster& cluster, InodeId directory, const std::string& name) {
@@ -364,7 +365,7 @@ TEST(Volumes, a_volume_is_whole_or_not_there) {
     cluster.run_for(30s);
     EXPECT_EQ(cluster.loose_ends(), 0u);
     std::set<VolumeId> listed;
-    for (const Volume& volume : cluster.call(kRecords, ListVolumes{})->volumes) {
+    for (auto result = cluster.call(kRecords, ListVolumes{}); const Volume& volume : result->volumes) {
       EXPECT_TRUE(cluster.call(volume.root.shard(), GetAttributes{volume.root})) << volume.name;
       EXPECT_EQ(inodes_of(cluster, volume.id), 1u);
       if (volume.id != kDefaultVolume) listed.insert(volume.id);

@@ -177,8 +177,8 @@ class BucketEndpoint final : public Endpoint {
     if (("/" + path).contains("/./") || ("/" + path).contains("/../"))
       co_return fail(Errc::invalid_argument, "leave out the components '.' and '..'");
     // A mistyped source must not look like an empty one.
-    if (!co_await first_key(client_, path) && !create && !path.empty())
-      co_return fail(Errc::not_found, "no object has this prefix");
+    if (!co_await first_key(client_, path))
+      if (!create && !path.empty()) co_return fail(Errc::not_found, "no object has this prefix");
     co_return std::make_unique<BucketFolder>(env_.executor(), client_, bucket_, path);
   }
   Task<Result<void>> sync() override { co_return Result<void>(); }

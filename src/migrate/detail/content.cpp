@@ -90,8 +90,8 @@ Task<Result<void>> copy_data(Run& run, const Item& item, Transfer& transfer) {
     co_await run.check_running();
     Piece piece = co_await in_source(transfer.reader->read(transfer.offset));
     const u64 length = piece.data.size(), end = piece.offset + length;
-    if (length == 0)
-      co_return end == transfer.offset ? Result<void>() : co_await transfer.writer->truncate(end).result();
+    if (length == 0 && end == transfer.offset) co_return Result<void>();
+    if (length == 0) co_return co_await transfer.writer->truncate(end).result();
     co_await run.pace(length);
     co_await transfer.writer->write(std::move(piece));
     run.counts.copied_bytes += length;

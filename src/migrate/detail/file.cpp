@@ -108,7 +108,8 @@ Task<Result<InodeId>> sync_inode(Run& run, Item& item, std::optional<Entry> old)
   } else {
     const bool in_place = !run.to_posix || (!old && !is_resumable(run, item.source));
     std::string name = in_place ? item.name : partial_name(item.name);
-    copy = co_await (is_file ? copy_file(run, item, name, old.has_value()) : copy_special(run, item, name));
+    auto step = is_file ? copy_file(run, item, name, old.has_value()) : copy_special(run, item, name);
+    copy = co_await std::move(step);
     if (!in_place) {
       co_await check_own_partial(item, name, copy);
       co_await put_in_place(run, item, name, old);

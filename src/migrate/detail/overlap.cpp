@@ -106,10 +106,9 @@ Task<Result<bool>> is_destination_directory(Run& run, Entry directory, Folder& o
       are_in_one_bucket(directory, *run.destination_root))
     co_return false;
   // A bucket's directory can have any name.
-  const bool is_candidate =
-      directory.name == run.destination_name ||
-      (run.from_posix && !run.to_posix && co_await find_entry(&opened, meta::kS3StateDirectory));
-  if (!is_candidate) co_return false;
+  if (directory.name != run.destination_name)
+    if (!run.from_posix || run.to_posix || !co_await find_entry(&opened, meta::kS3StateDirectory))
+      co_return false;
   co_return (co_await write_probe(run, *run.destination_directory, 0, &opened).result()).value_or(false);
 }
 

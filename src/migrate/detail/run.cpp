@@ -101,8 +101,8 @@ Task<void> Run::note_error(std::string path, Error error) {
       error.code != Errc::read_only)
     co_return;
   const runtime::Mutex::Guard alone = co_await diagnosing.lock();
-  if (!progress.abort && co_await affects_whole_side(this, error.code) && !progress.abort)
-    progress.abort = std::move(error);
+  if (progress.abort) co_return;
+  if (co_await affects_whole_side(this, error.code) && !progress.abort) progress.abort = std::move(error);
 }
 
 Task<void> Run::pace(u64 bytes) {

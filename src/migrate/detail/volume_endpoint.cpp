@@ -161,9 +161,9 @@ class VolumeFolder final : public Folder {
         volume_.caller.uid != 0)
       co_return fail(Errc::not_permitted, "only root creates device files");
     client::NewNode node = co_await new_node(name, like);
-    co_return new_entry(
-        name, co_await (like.type == FileType::directory ? volume_.files.make_directory(std::move(node))
-                                                         : volume_.files.make_node(std::move(node))));
+    auto step = like.type == FileType::directory ? volume_.files.make_directory(std::move(node))
+                                                 : volume_.files.make_node(std::move(node));
+    co_return new_entry(name, co_await std::move(step));
   }
   Task<Result<void>> change(Entry entry, Change change) override {
     const InodeId inode = entry.inode.id;
@@ -193,8 +193,10 @@ class VolumeFolder final : public Folder {
   }
   Task<Result<void>> remove(Entry entry) override {
     const runtime::Instant began = volume_.env.now();
-    co_await (entry.is_directory() ? volume_.files.remove_directory(directory_.id, entry.name, volume_.caller)
-                                   : volume_.files.unlink(directory_.id, entry.name, volume_.caller));
+    auto step = entry.is_directory()
+                    ? volume_.files.remove_directory(directory_.id, entry.name, volume_.caller)
+                    : volume_.files.unlink(directory_.id, entry.name, volume_.caller);
+    co_await std::move(step);
     volume_.files.forget(entry.inode.id);
     volume_.connection.record(OperationClass::remove, began);
     co_return Result<void>();
@@ -230,8 +232,9 @@ class VolumeEndpoint final : public Endpoint {
                  {.read_only = connection.is_read_only()}}} {}
 
   Task<Result<std::unique_ptr<Folder>>> open(std::string name, bool create) override {
-    meta::Inode found = co_await (create ? volume_.tree.make_directories(name, volume_.caller)
-                                         : volume_.tree.stat(name, volume_.caller));
+    auto step = create ? volume_.tree.make_directories(name, volume_.caller)
+                       : volume_.tree.stat(name, volume_.caller);
+    meta::Inode found = co_await std::move(step);
     if (found.type != FileType::directory) co_return fail(Errc::not_directory, "not a directory");
     co_return std::make_unique<VolumeFolder>(volume_, std::move(found));
   }

@@ -35,7 +35,7 @@ Task<Result<void>> check_not_source(Run& run, Folder& parent, Entry copy) {
   if (!is_source && !run.source_samples.empty()) {
     // What cannot be opened or probed cannot be written either.
     const Result<FolderPtr> opened = co_await parent.open(copy).result();
-    is_source = opened && (co_await is_source_directory(run, copy, **opened).result()).value_or(false);
+    if (opened) is_source = (co_await is_source_directory(run, copy, **opened).result()).value_or(false);
   }
   if (!is_source) co_return Result<void>();
   co_return fail(Errc::invalid_argument,
@@ -136,8 +136,8 @@ Task<Result<void>> sync_directory(Run& run, Item& item) {
 Task<Result<void>> sync_entry(Run& run, Item& item) {
   if (item.source.error) co_return fail(*item.source.error);
   for (;;) {
-    Result<void> done =
-        co_await (item.source.is_directory() ? sync_directory(run, item) : sync_file(run, item)).result();
+    auto step = item.source.is_directory() ? sync_directory(run, item) : sync_file(run, item);
+    Result<void> done = co_await std::move(step).result();
     if (done || !lacks_space(done.error().code) || run.env.now() >= run.space_expected_until) co_return done;
     co_await run.env.executor().sleep(std::chrono::seconds(1));
     co_await run.check_running();

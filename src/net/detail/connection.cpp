@@ -88,8 +88,8 @@ Task<void> Connection::ended() {
 Task<bool> Connection::wait_until_idle(Duration period) {
   while (is_open()) {
     used_ = false;
-    if (!co_await closed_.wait_until(executor_.now() + period) && is_open() && !used_ && is_quiet())
-      co_return true;
+    if (!co_await closed_.wait_until(executor_.now() + period))
+      if (is_open() && !used_ && is_quiet()) co_return true;
   }
   co_return false;
 }

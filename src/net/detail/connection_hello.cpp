@@ -31,8 +31,8 @@ Task<Result<void>> Connection::exchange_hellos(Dialled dialled) {
   terms_.partition = dialled.partition;
   arm_watch(kHelloLimit);
   reader_.set_limit(kHelloBytesMax);
-  Result<void> done =
-      co_await (side_ == Side::client ? hello_as_client(dialled) : hello_as_server()).result();
+  auto step = side_ == Side::client ? hello_as_client(dialled) : hello_as_server();
+  Result<void> done = co_await std::move(step).result();
   if (watch_.armed_) executor_.disarm(watch_);
   if (state_ == State::closed) co_return fail(why_);  // because of the time limit, or by the owner
   if (!done) {
@@ -107,7 +107,8 @@ Task<Result<void>> Connection::hello_as_client(Dialled dialled) {
 
 Task<Result<void>> Connection::hello_as_server() {
   const Identity& self = context_->self;
-  const bool tls = context_->speaks_tls() && co_await comes_with_tls();
+  bool tls = false;
+  if (context_->speaks_tls()) tls = co_await comes_with_tls();
   if (tls) co_await begin_tls(reader_.take_unread());
   const Frame first = co_await read_hello(kClientHello);
   const Hello theirs = co_await wire::decode<Hello>(first.body);

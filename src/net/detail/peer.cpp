@@ -158,8 +158,9 @@ Task<Result<std::shared_ptr<Connection>>> Peer::connected(Destination to, Instan
 Task<Result<void>> Peer::wait_for(std::shared_ptr<Attempt> attempt, Instant deadline) {
   const Instant patience = std::min(deadline, attempt->began + kPatience);
   while (!attempt->has_ended)
-    if (!co_await dialled_.wait_until(patience) && !attempt->has_ended)
-      co_return fail(Errc::unavailable, fmt::format("{}: no connection yet", address_));
+    if (!co_await dialled_.wait_until(patience))
+      if (!attempt->has_ended)
+        co_return fail(Errc::unavailable, fmt::format("{}: no connection yet", address_));
   co_return Result<void>();
 }
 
@@ -168,7 +169,8 @@ Task<Result<std::shared_ptr<Connection>>> Peer::connected_for_transfer(std::size
   if (std::shared_ptr<Connection> open = for_large_transfer(max)) co_return open;
   Dialler& dialler = for_transfers_;
   if (!dialler.attempt && executor_.now() < dialler.retry_at) co_return fail(dialler.last_error);
-  co_await wait_for(dialler.attempt ? dialler.attempt : start_dial(dialler, {.bulk = true}), deadline);
+  auto dial = dialler.attempt ? dialler.attempt : start_dial(dialler, {.bulk = true});
+  co_await wait_for(std::move(dial), deadline);
   if (std::shared_ptr<Connection> open = for_large_transfer(max)) co_return open;
   co_return fail(dialler.last_error);
 }
@@ -277,7 +279,8 @@ Task<void> Peer::follow(const Attempt* attempt) {
   const bool is_main = by_reactor_[0] == connection;
   const bool stays = is_main && runtime::reactors_of(context_->env).own_index() == 0;
   bool is_surplus = false;
-  while (!is_surplus && co_await connection->wait_until_idle(kIdleLimit)) {
+  while (!is_surplus) {
+    if (!co_await connection->wait_until_idle(kIdleLimit)) break;
     is_surplus = !is_worth_keeping(*attempt);
     if (!is_surplus) connection->ping();
   }

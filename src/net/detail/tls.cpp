@@ -321,7 +321,11 @@ Task<Result<CertificateFacts>> TlsStream::shake_hands(WallTime now, runtime::Off
     const Result<void> sent = co_await send_records().result();
     if (!waits && side_ == Side::server) co_await let_peer_read();
     if (!waits) co_return fail(why);
-    const Result<std::size_t> got = sent ? co_await receive_records().result() : fail(sent.error());
+    Result<std::size_t> got;
+    if (sent)
+      got = co_await receive_records().result();
+    else
+      got = fail(sent.error());
     if (!got || *got == 0) {
       if (heard) co_return fail(Errc::connection_lost, peer() + ": closed while TLS was agreed on");
       co_return fail(Errc::unsupported, peer() + " does not answer as TLS does; is it a ClaudeFS node?");

@@ -17,8 +17,8 @@ class EmulatedTlsSocket final : public runtime::Stream, public runtime::KernelTl
   Task<Result<std::size_t>> read(MutableByteSpan into) override { return tcp_->read(into); }
 
   Result<void> set_key(runtime::TlsDirection direction, ByteSpan key, ByteSpan iv) override {
-    (direction == runtime::TlsDirection::send ? send_ : receive_) = {std::string(as_text(key)),
-                                                                     std::string(as_text(iv))};
+    (direction == runtime::TlsDirection::send ? send_ : receive_) =
+        Key{std::string(as_text(key)), std::string(as_text(iv))};
     return {};
   }
   Task<Result<void>> write(std::vector<Buffer> pieces) override {

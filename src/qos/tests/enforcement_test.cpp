@@ -41,9 +41,9 @@ struct EnforcementRig : QosRig {
     files().gate().stop();
   }
   void store_forever(const std::string& group, u64 bytes) {
+    const client::HandleId file = create(std::to_string(++names));
     start(group, bytes,
-          std::bind_front(write_unique, &files(), create(std::to_string(++names)),
-                          simulator::noise_for(group, bytes), &names));
+          std::bind_front(write_unique, &files(), file, simulator::noise_for(group, bytes), &names));
   }
   void list_forever(const std::string& group, int parallel) {
     for (int i = 0; i < parallel; ++i)

@@ -59,7 +59,8 @@ Task<Result<int>> refuse() { co_return fail(Errc::busy, "no"); }
 Task<Result<int>> sum(bool bad, int& reached) {
   int a = co_await succeed(1);
   reached = 1;
-  int b = co_await (bad ? refuse() : succeed(2));
+  auto step = bad ? refuse() : succeed(2);
+  int b = co_await std::move(step);
   reached = 2;
   co_return a + b;
 }

@@ -52,7 +52,8 @@ runtime::Task<void> Workload::audit_entry(Client* client, InodeId directory, std
   if (found.type == FileType::directory) next->push_back(found.inode);
   if (found.type == FileType::regular) {
     const Result<client::Inode> inode = co_await stat(client, found.inode).result();
-    co_await audit_content(client, found.inode, inode ? inode->size : 0);
+    const u64 size = inode ? inode->size : 0;
+    co_await audit_content(client, found.inode, size);
   }
 }
 

@@ -36,8 +36,8 @@ struct Scripted : BackupJob {
   }
   u64 sum(u64 data::StorageSummaryReply::* figure) {
     u64 total = 0;
-    for (const auto& [shard, reply] :
-         run(cluster::ask_all_shards(env(), router(), data::StorageSummary())).value())
+    for (auto result = run(cluster::ask_all_shards(env(), router(), data::StorageSummary()));
+         const auto& [shard, reply] : result.value())
       total += reply.*figure;
     return total;
   }
@@ -54,8 +54,8 @@ struct Scripted : BackupJob {
         net::Client::create(env(), cluster().mount_settings("").identity);
     const data::FsckOptions options{.repair = repair, .asks_store = true};
     std::string texts;
-    for (const auto& found :
-         run(data::fsck(env(), *rpc, router(), options, [](const auto&) {})).value().findings)
+    for (auto result = run(data::fsck(env(), *rpc, router(), options, [](const auto&) {}));
+         const auto& found : result.value().findings)
       texts += found.text + "\n";
     return texts;
   }

@@ -21,8 +21,8 @@ Task<Result<void>> store(client::FileSystem* files, InodeId directory, u32 file,
   const std::string name = std::to_string(file);
   const client::NewNode node{
       .parent = directory, .name = "new", .type = client::FileType::regular, .mode = 0644};
-  const client::Inode inode =
-      replaces ? co_await files->make_node(node) : co_await files->lookup(directory, name);
+  auto step = replaces ? files->make_node(node) : files->lookup(directory, name);
+  const client::Inode inode = co_await std::move(step);
   const client::AttributeChange change{.size = size};
   co_await files->set_attributes(inode.id, change);
   const client::RenameRequest rename{directory, node.name, directory, name};

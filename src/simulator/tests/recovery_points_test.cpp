@@ -82,8 +82,8 @@ struct RecoveryPoints : ::testing::Test {
     EXPECT_TRUE(tree(b, ".snapshots/" + name) == tree(a));
   }
   void change_at_random(u64 seed) {
-    for (const client::HandleId handle :
-         a.run(change_tree(&a.files(), tree(a), sim::RandomStream(seed, "changes"))).value())
+    for (auto result = a.run(change_tree(&a.files(), tree(a), sim::RandomStream(seed, "changes")));
+         const client::HandleId handle : result.value())
       ASSERT_TRUE(a.run(a.files().release(handle)));
   }
 

@@ -113,8 +113,10 @@ Task<void> Agent::run() {
     if (round % 5 != 0) continue;
     co_await replica_.follow_policy();
     const ShardId shard{static_cast<u16>(round / 5 % replica_.shard_count)};
-    for (int page = 0; page < 100 && co_await expire_tombstones(shard); ++page)
+    for (int page = 0; page < 100; ++page) {
+      if (!co_await expire_tombstones(shard)) break;
       co_await replica_.env.executor().sleep(20ms);
+    }
   }
 }
 

@@ -185,9 +185,12 @@ class Applier {
   // Its fragments must follow, which takes a transaction for each change.
   Task<meta::Inode> write_split_directory(meta::InodeWrite write) {
     const InodeId inode = write.attributes.inode = write.inode.id;
-    for (const auto& [name, value] : write.xattrs)
-      co_await (value ? replica_.command(inode.shard(), meta::SetXattr(inode, name, Buffer::copy_of(*value)))
-                      : replica_.command(inode.shard(), meta::RemoveXattr(inode, name)));
+    for (const auto& [name, value] : write.xattrs) {
+      auto step = value
+                      ? replica_.command(inode.shard(), meta::SetXattr(inode, name, Buffer::copy_of(*value)))
+                      : replica_.command(inode.shard(), meta::RemoveXattr(inode, name));
+      co_await std::move(step);
+    }
     if (write.xattrs.contains(std::string(meta::kAccessAcl))) write.attributes.mode = write.inode.mode;
     co_await replica_.command(inode.shard(), write.attributes);
     co_return write.inode;

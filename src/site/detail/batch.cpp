@@ -542,7 +542,9 @@ Task<bool> Batch::extend() {
 
 Task<void> Batch::run(bool urgent) {
   urgent_ = urgent;
-  for (Next next{}; !offers.empty() && (next = co_await step()) != Next::done;) {
+  while (!offers.empty()) {
+    const Next next = co_await step();
+    if (next == Next::done) break;
     if (next == Next::fetch) {
       const bool is_chain = fetches_++ >= (is_extended_ ? 1 : kFetchesBeforeExtension) && finds_new_parties_;
       if (is_chain && co_await extend()) continue;

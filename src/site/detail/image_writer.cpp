@@ -63,7 +63,8 @@ Task<void> ImageWriter::copy_window(const meta::InodeRow* row, InodeId copy, Ino
   meta::ContentDelta delta;
   if (offset < file.size) {
     const FileVersion version{file.id, file.data_version, progress_.target};
-    delta = co_await transfers_.fetch_delta(version, file.size, offset, is_edited ? copy : InodeId(),
+    const InodeId base = is_edited ? copy : InodeId();
+    delta = co_await transfers_.fetch_delta(version, file.size, offset, base,
                                             Twin(twin, row->object.value_or(ObjectId())));
   }
   if (const u64 begin = std::max(offset, file.size); begin < offset + kWindowBytes && begin < row->old_size)

@@ -56,7 +56,9 @@ Task<void> PointSource::keep_only(meta::SnapshotId base, meta::SnapshotId target
 }
 
 Task<u64> PointSource::digest_queues() {
-  const Cursor ends{replica_.node.birth(), co_await replica_.queue_ends()};
+  const auto birth = replica_.node.birth();
+  auto queue_ends = co_await replica_.queue_ends();
+  const Cursor ends{birth, std::move(queue_ends)};
   co_return derive_id(wire::encode_text(ends)).high;
 }
 
@@ -117,8 +119,8 @@ Task<OfferPoint::Reply> PointSource::offer(OfferPoint request) {
 }
 
 Task<void> PointSource::check_kept(meta::SnapshotId target, meta::SnapshotId base) {
-  if (co_await keeps(target) && (base == meta::SnapshotId() || co_await keeps(base)))
-    co_return Result<void>();
+  if (co_await keeps(target))
+    if (base == meta::SnapshotId() || co_await keeps(base)) co_return Result<void>();
   co_return fail(Errc::stale, "the other site has deleted its snapshot");
 }
 
@@ -142,8 +144,8 @@ Task<ListPointWindows::Reply> PointSource::list_windows(ListPointWindows request
 Task<bool> PointSource::may_keep_deleted_content() {
   if (snapshots_->empty()) co_return false;
   // Recovery points cannot be measured.
-  if (!state_.cursors.relayed.empty())
-    co_return snapshots_->size() > 1 || queues_ != co_await digest_queues();
+  if (!state_.cursors.relayed.empty() && snapshots_->size() > 1) co_return true;
+  if (!state_.cursors.relayed.empty()) co_return queues_ != co_await digest_queues();
   for (u16 shard = 0; shard < replica_.shard_count; ++shard) {
     const meta::MeasureSnapshots::Reply page =
         co_await replica_.router.call(ShardId{shard}, meta::MeasureSnapshots(replica_.volume.id));

@@ -139,8 +139,8 @@ class ServiceImpl final : public Service {
       if (Result<StreamPtr> onward = co_await send_preamble(&env_, next, Preamble(Role::forwarded, link)))
         co_return co_await splice(&env_, std::move(stream), std::move(*onward), &bytes);
     const std::string secret = verdict == Verdict::accepted ? catalog_.tokens.at(link).secret : "";
-    if (co_await send_verdict(stream.get(), verdict) && !secret.empty())
-      co_await serve_token(std::move(stream), link, secret);
+    if (co_await send_verdict(stream.get(), verdict))
+      if (!secret.empty()) co_await serve_token(std::move(stream), link, secret);
   }
 
   std::vector<PairStatus> describe() {
@@ -175,8 +175,10 @@ class ServiceImpl final : public Service {
       if (pair == catalog_.pairs.end()) co_return fail(Errc::not_configured, "the volume is not paired");
       body = wire::encode(AskSite{pair->first, false, std::exchange(kind, AskSite::kKind), body});
     }
-    if (host_.elsewhere().empty())
-      co_return co_await (kind == AskSite::kKind ? ask(body) : status()).result();
+    if (host_.elsewhere().empty()) {
+      auto step = kind == AskSite::kKind ? ask(body) : status();
+      co_return co_await std::move(step).result();
+    }
     const cluster::ShardRequest request{.kind = kind, .body = body};
     const Result<net::Reply> reply =
         co_await parts_.client.call(host_.elsewhere(), kAskHost, wire::encode(request), Buffer(), 55s)
@@ -188,7 +190,8 @@ class ServiceImpl final : public Service {
 
   Task<net::Reply> answer_leader(net::Request forwarded) {
     const auto request = co_await wire::decode<cluster::ShardRequest>(forwarded.body);
-    co_return net::Reply(co_await (request.kind == AskSite::kKind ? ask(request.body) : status()));
+    auto step = request.kind == AskSite::kKind ? ask(request.body) : status();
+    co_return net::Reply(co_await std::move(step));
   }
 
   Task<Buffer> status() {

@@ -342,8 +342,8 @@ Task<std::vector<Piece>> Transfers::refer_to_stored(std::vector<Piece> pieces, m
   for (const Piece& piece : pieces)
     if (piece.length > meta::kInlineMax) hashes.push_back(piece.hash);
   if (hashes.empty()) co_return pieces;
-  const data::PinnedChunks pinned =
-      co_await (briefly ? data::pin_briefly(*replica_.chunks, hashes) : replica_.chunks->pin(hashes));
+  auto step = briefly ? data::pin_briefly(*replica_.chunks, hashes) : replica_.chunks->pin(hashes);
+  const data::PinnedChunks pinned = co_await std::move(step);
   delta->valid_until = std::min(delta->valid_until, pinned.valid_until);
   std::map<codec::ChunkHash, std::optional<meta::ChunkRef>> stored;
   for (std::size_t i = 0; i < hashes.size(); ++i) stored[hashes[i]] = pinned.chunks.at(i);

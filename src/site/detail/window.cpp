@@ -12,10 +12,10 @@ Task<meta::GetExtentsReply> get_extents(Replica* replica, FileVersion file, meta
   const bool is_live = file.snapshot == meta::SnapshotId{};
   const Error gone{Errc::conflict, "it is being written"};
   if (file.inode.shard().value >= replica->shard_count) co_return fail(gone);
+  const Buffer request = is_live ? wire::encode(get) : wire::encode(past);
   const Result<Buffer> body =
       co_await replica->router
-          .call_raw(file.inode.shard(), is_live ? get.kKind : past.kKind, cluster::RequestId(),
-                    is_live ? wire::encode(get) : wire::encode(past))
+          .call_raw(file.inode.shard(), is_live ? get.kKind : past.kKind, cluster::RequestId(), request)
           .result();
   if (!body) co_return fail(body.error().code == Errc::stale ? gone : body.error());
   auto reply = co_await wire::decode<meta::GetExtentsReply>(*body);

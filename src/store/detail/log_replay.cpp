@@ -59,8 +59,10 @@ class Replayer {
       : env_(env), files_(files), options_(options), replay_(replay), mode_(mode) {}
 
   Task<Result<LogEnd>> run(std::vector<FoundFile> found) {
-    for (std::size_t i = 0; i < found.size(); ++i)
-      co_await file(found[i], i + 1 < found.size() ? &found[i + 1] : nullptr);
+    for (std::size_t i = 0; i < found.size(); ++i) {
+      auto* const next = i + 1 < found.size() ? &found[i + 1] : nullptr;
+      co_await file(found[i], next);
+    }
     co_return end_;
   }
 

@@ -8,7 +8,7 @@
 #include <openssl/err.h>
 #include <openssl/param_build.h>
 #include <openssl/pem.h>
-#include <jwt/jwt.hpp>
+#include <jwt/algorithm.hpp>  // jwt.hpp does not compile with the C++23 library
 
 #include "base/base64.h"
 
@@ -22,13 +22,16 @@ constexpr std::size_t kMaxTokenBytes = 64 << 10;
 // Only asymmetric algorithms: with HMAC, a public key could be abused as the secret.
 struct Algorithm {
   std::string_view name;
-  jwt::algorithm id;
+  jwt::verify_func_t verify;
   const char* curve;  // nullptr: RSA
 };
 constexpr Algorithm kAlgorithms[] = {
-    {"RS256", jwt::algorithm::RS256, nullptr}, {"RS384", jwt::algorithm::RS384, nullptr},
-    {"RS512", jwt::algorithm::RS512, nullptr}, {"ES256", jwt::algorithm::ES256, "P-256"},
-    {"ES384", jwt::algorithm::ES384, "P-384"}, {"ES512", jwt::algorithm::ES512, "P-521"},
+    {"RS256", jwt::PEMSign<jwt::algo::RS256>::verify, nullptr},
+    {"RS384", jwt::PEMSign<jwt::algo::RS384>::verify, nullptr},
+    {"RS512", jwt::PEMSign<jwt::algo::RS512>::verify, nullptr},
+    {"ES256", jwt::PEMSign<jwt::algo::ES256>::verify, "P-256"},
+    {"ES384", jwt::PEMSign<jwt::algo::ES384>::verify, "P-384"},
+    {"ES512", jwt::PEMSign<jwt::algo::ES512>::verify, "P-521"},
 };
 
 template <class T, auto kFree>
@@ -98,8 +101,7 @@ Result<void> verify_signature(const Json& header, const std::string& signed_part
   for (const Json& jwk : key_set["keys"]) {
     if (is_valid || (!key_id.empty() && string_member(jwk, "kid") != key_id)) continue;
     const std::string pem = pem_of(jwk, *algorithm);
-    is_valid = !pem.empty() &&
-               jwt::jwt_signature(pem).verify(jwt::jwt_header(algorithm->id), signed_part, signature).first;
+    is_valid = !pem.empty() && algorithm->verify(pem, signed_part, signature).first;
   }
   ERR_clear_error();  // left in the thread's queue, these would fail the next TLS call
   return is_valid ? Result<void>() : bad_token("has an invalid signature");

@@ -206,8 +206,8 @@ class SiteImpl final : public Site {
     const std::string token(request.bearer_token().empty() ? request.cookie(kSessionCookie)
                                                            : request.bearer_token());
     const bool is_api_token = request.bearer_token().starts_with(kTokenPrefix);
-    const std::optional<User> user =
-        co_await (is_api_token ? tokens_.user_of(token) : sessions_.user_of(token));
+    auto step = is_api_token ? tokens_.user_of(token) : sessions_.user_of(token);
+    const std::optional<User> user = co_await std::move(step);
     if (!user && is_api_token)
       co_return error_response({Errc::access_denied, "the API token is unknown, revoked or expired"}, 401);
     if (!user) co_return error_response({Errc::access_denied, "sign in first: POST /api/v1/session"}, 401);
@@ -225,9 +225,9 @@ class SiteImpl final : public Site {
       Call call{*user, *id, request.query, Json::object()};
       const http::Fields unknown = take_unknown_parameters(route, call.query);
       Json given = call.query;
-      const Json reply =
-          co_await (route.method == "GET" ? run_read(route, request, std::move(call))
-                                          : run_change(route, request, std::move(call), unknown, &given));
+      auto step = route.method == "GET" ? run_read(route, request, std::move(call))
+                                        : run_change(route, request, std::move(call), unknown, &given);
+      const Json reply = co_await std::move(step);
       Response response = json_response(reply);
       if (!unknown.empty()) response.headers.emplace_back("Warning", warning_about(unknown));
       if (route.warnings)
@@ -305,8 +305,8 @@ class SiteImpl final : public Site {
   // A person sees the response, so errors are plain text.
   Task<Response> single_sign_on(const Request& request) {
     if (!oidc_) co_return http::make_response(404, "Single sign-on is not configured.\n");
-    Result<Response> response =
-        co_await (request.path == kOidcLoginPath ? begin_oidc() : finish_oidc(request));
+    auto step = request.path == kOidcLoginPath ? begin_oidc() : finish_oidc(request);
+    Result<Response> response = co_await std::move(step).result();
     if (response) co_return std::move(*response);
     const Error& error = response.error();
     log::warn("web", "single sign-on failed",

@@ -118,8 +118,8 @@ class CheckedRequest {
 Task<Result<Reply>> CheckedRequest::run() {
   if (!context_.options.kernel_checks_permissions) co_return co_await run_as_caller();
   for (const InodeId inode : inodes())
-    if (const int error = context_.doubts_permissions(inode) ? co_await check_new_permissions(inode) : 0)
-      co_return Reply::with_error(error);
+    if (context_.doubts_permissions(inode))
+      if (const int error = co_await check_new_permissions(inode)) co_return Reply::with_error(error);
   if (is_squashed()) {
     co_await check_squashed_search();
     co_return co_await run_as(std::nullopt);
@@ -211,7 +211,8 @@ Task<Result<Reply>> CheckedRequest::run_opendir() {
 // kernel has used stale attributes.
 Task<Result<Reply>> CheckedRequest::run_privileged(Error denial) {
   const client::Inode inode = co_await context_.fs.get_attributes(request_.node());
-  if (co_await is_kernel_check_current() || CFS_MUTANT(fuse_trusts_stale_owner)) {
+  const bool is_checked = co_await is_kernel_check_current();
+  if (is_checked || CFS_MUTANT(fuse_trusts_stale_owner)) {
     if (!sticky_entries_.empty() && !CFS_MUTANT(fuse_sticky_retry_as_root))
       co_return co_await run_in_sticky_directory();
     co_return co_await run_as(privileged_caller(Ownership::of(inode)));

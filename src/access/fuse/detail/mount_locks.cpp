@@ -102,7 +102,9 @@ Task<bool> MountLocks::await_closes(std::shared_ptr<Shared> shared, u64 node) {
         std::max(shared->last_sent + 2, static_cast<u64>(shared->executor.now().ns) * 2);
     shared->owner->scope_.spawn(shared->owner->send_marker(marker, node));
     while (shared->last_passed < marker)
-      if (!co_await shared->changed.wait_until(deadline) || !shared->is_serving()) co_return false;
+      if (const bool changed = co_await shared->changed.wait_until(deadline);
+          !changed || !shared->is_serving())
+        co_return false;
     if (!shared->is_serving()) break;
     if (shared->begun() - ended_before < kMaxBackgroundRequests || CFS_MUTANT(fuse_overlooks_held_back_close))
       co_return true;

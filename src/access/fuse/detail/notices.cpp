@@ -66,8 +66,8 @@ Task<void> Session::notify_pages(u64 node, std::vector<Buffer> packet) {
 Task<void> Session::drop_attributes(InodeId inode) {
   const runtime::Instant until = env_.now() + kKernelTakes;
   for (;;) {
-    const bool is_unknown =
-        !co_await kernel_drops_attributes(inode) && !CFS_MUTANT(fuse_notice_before_answer);
+    const bool has_dropped = co_await kernel_drops_attributes(inode);
+    const bool is_unknown = !has_dropped && !CFS_MUTANT(fuse_notice_before_answer);
     if (!is_unknown || kernel_.lookups_of(inode) == 0 || ended_ || env_.now() >= until) co_return;
     co_await env_.executor().sleep(kTellAgain);
   }

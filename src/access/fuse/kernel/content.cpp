@@ -243,9 +243,10 @@ Task<Result<void>> KernelCache::write_cached(Transfer at, Buffer data, bool appe
 Task<Result<void>> KernelCache::allocate(InodeId inode, client::HandleId handle,
                                          client::AllocateRequest request) {
   const meta::ByteRange range{request.offset, request.length};
-  co_await (request.mode == client::AllocateMode::allocate
-                ? fs_.allocate(handle, request)
-                : change(inode, range, fs_.allocate(handle, request)));
+  auto step = request.mode == client::AllocateMode::allocate
+                  ? fs_.allocate(handle, request)
+                  : change(inode, range, fs_.allocate(handle, request));
+  co_await std::move(step);
   if (request.keep_size) co_return Result<void>();
   // When its caller runs again, Linux 7.3 zeroes the pages from its size to the range's end. By then they may
   // have other mounts' bytes, and a mapping would write those zeros back.
@@ -283,9 +284,10 @@ Task<Result<client::Inode>> KernelCache::resize_without_loss(InodeId inode, clie
   client::Inode now = co_await fs_.get_attributes(inode);
   if (now.size < size) {
     co_await fs_.allocate(change.handle, {.offset = size - 1, .length = 1});
-    now = co_await (change.clear_set_id && (now.mode & (meta::kSetUser | meta::kSetGroup)) != 0
-                        ? fs_.set_attributes(inode, std::move(change))
-                        : fs_.get_attributes(inode));
+    auto step = change.clear_set_id && (now.mode & (meta::kSetUser | meta::kSetGroup)) != 0
+                    ? fs_.set_attributes(inode, std::move(change))
+                    : fs_.get_attributes(inode);
+    now = co_await std::move(step);
     co_return now;
   }
   if (now.size == size) co_return now;

@@ -100,8 +100,8 @@ Task<void> LinuxModel::notify_pages(int code, std::string body, std::shared_ptr<
     co_await schedule_.turn(fmt::format("{}: pages {}+{} are invalidated", name_, out.off, out.len));
     ++attribute_version_;
     invalid_ = kAllAttributes;
-    co_await invalidate(static_cast<u64>(out.off) / kPage,
-                        out.len <= 0 ? kNoEnd : static_cast<u64>(out.off + out.len - 1) / kPage + 1);
+    const u64 end_page = out.len <= 0 ? kNoEnd : static_cast<u64>(out.off + out.len - 1) / kPage + 1;
+    co_await invalidate(static_cast<u64>(out.off) / kPage, end_page);
   }
   done->set();
 }
@@ -195,7 +195,8 @@ Task<Result<std::string>> LinuxModel::read(File file) {
 }
 
 Task<Result<std::string>> LinuxModel::read_async(File file, u64 offset) {
-  if (file.is_direct) co_return offset >= size_ ? std::string() : co_await read_direct(file, offset);
+  if (file.is_direct && offset >= size_) co_return std::string();
+  if (file.is_direct) co_return co_await read_direct(file, offset);
   const std::string all = co_await read(file);
   co_return all.substr(std::min<u64>(offset, all.size()));
 }
@@ -214,8 +215,8 @@ Task<Result<std::string>> LinuxModel::read_direct(File file, u64 offset) {
 Task<Result<void>> LinuxModel::write(File file, u64 offset, std::string data) {
   const runtime::Mutex::Guard locked = co_await inode_lock_.lock();
   if ((file.flags & O_APPEND) != 0) offset = size_;
-  co_return co_await (file.is_direct ? write_direct(file, offset, data) : write_cached(file, offset, data))
-      .result();
+  auto step = file.is_direct ? write_direct(file, offset, data) : write_cached(file, offset, data);
+  co_return co_await std::move(step).result();
 }
 
 Task<Result<void>> LinuxModel::write_async(File file, u64 offset, std::string data) {

@@ -147,7 +147,8 @@ Task<void> LinuxModel::start_writeback(u64 first, u64 end) {
   for (auto at = pages_.lower_bound(first); at != pages_.end() && at->first < end;
        at = pages_.lower_bound(first)) {
     first = at->first + 1;
-    const PagePtr page = at->second->is_dirty ? co_await lock_page(first - 1, false) : nullptr;
+    PagePtr page;
+    if (at->second->is_dirty) page = co_await lock_page(first - 1, false);
     if (!page) continue;
     if (page->is_dirty) queue_writeback(page);
     unlock(page);

@@ -157,9 +157,10 @@ Task<Result<void>> Race::look(Thread* thread, std::string verb) {
   }
   // Linux compares only the offset of an asynchronous read with its size.
   const u64 offset = verb == "read-async" ? std::max<u64>(expected_.least_size(thread->view), 1) - 1 : 0;
-  const std::string got = co_await (verb == "read"   ? kernel.read(file)
-                                    : verb == "load" ? kernel.load(file)
-                                                     : kernel.read_async(file, offset));
+  auto step = verb == "read"   ? kernel.read(file)
+              : verb == "load" ? kernel.load(file)
+                               : kernel.read_async(file, offset);
+  const std::string got = co_await std::move(step);
   co_await expected_.check_bytes(thread->view, offset, got, verb == "load");
   co_return expected_.check_size(thread->view, offset + got.size());
 }
@@ -198,7 +199,8 @@ Task<Result<void>> Race::change(Thread* thread, std::string verb, u64 number) {
 Task<Result<void>> Race::sync(Thread* thread, bool closes) {
   LinuxModel& kernel = thread->mount->kernel();
   const ExpectedFile::View stores = std::exchange(thread->stores, {});
-  Result<void> done = co_await (closes ? kernel.close(*thread->file) : kernel.fsync(*thread->file)).result();
+  auto step = closes ? kernel.close(*thread->file) : kernel.fsync(*thread->file);
+  Result<void> done = co_await std::move(step).result();
   if (closes) thread->file.reset();
   thread->is_mapped &= !closes;
   if (done) expected_.publish(stores);

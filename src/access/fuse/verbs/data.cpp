@@ -32,8 +32,9 @@ Task<Result<Reply>> read(Context& context, Request request) {
   if (in.offset > kOffsetMax) co_return fail(Errc::invalid_argument, "read: offset beyond every file");
   const u64 length = std::min(in.size, context.options.io_bytes_max);
   const Transfer at{request.node(), client::HandleId{in.fh}, in.offset, request.call()};
-  client::ReadResult got = co_await (detail::fills_pages(in) ? context.kernel.read_pages(at, length)
-                                                             : context.kernel.read_direct(at, length));
+  auto step = detail::fills_pages(in) ? context.kernel.read_pages(at, length)
+                                      : context.kernel.read_direct(at, length);
+  client::ReadResult got = co_await std::move(step);
   Reply reply;
   // A full read says nothing about the size, and its pages stay locked until the reply.
   reply.bulk = got.size() == length && length >= kBulkRead && detail::spreads_requests(context.env);

@@ -26,8 +26,8 @@ client::FileType type_of(u32 mode) {
 
 Task<Result<Reply>> create_node(Context& context, const Request& request, client::NewNode node, u32 mode) {
   const bool is_directory = node.type == client::FileType::directory;
-  client::Inode inode =
-      co_await (is_directory ? context.fs.make_directory(node) : context.fs.make_node(node));
+  auto step = is_directory ? context.fs.make_directory(node) : context.fs.make_node(node);
+  client::Inode inode = co_await std::move(step);
   inode = co_await assign_to_creator(context, request, std::move(inode), mode);
   co_return entry_reply(context, node.parent, node.name, inode);
 }

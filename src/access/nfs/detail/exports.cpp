@@ -117,8 +117,10 @@ Task<Result<SharePtr>> Exports::find_root(meta::Export rule, meta::Securities se
   share->files = co_await volumes_.open(rule.volume);
   share->volume = share->files->volume().id;
   const InodeId top = share->files->volume().root;
-  share->root = rule.directory.empty() ? co_await share->files->get_attributes(top)
-                                       : co_await share->files->resolve(rule.directory);
+  if (rule.directory.empty())
+    share->root = co_await share->files->get_attributes(top);
+  else
+    share->root = co_await share->files->resolve(rule.directory);
   if (share->root.type != client::FileType::directory) co_return fail(Errc::not_directory);
   share->clients = parse_networks(rule.networks);
   share->rule = std::move(rule);

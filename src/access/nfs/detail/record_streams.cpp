@@ -68,7 +68,8 @@ auto RecordStreams::add(std::unique_ptr<runtime::Stream> stream, Intercept inter
   const auto add = [id, moved, intercept](RecordStreams& its) {
     return its.add_here(id.number, std::move(*moved), intercept);
   };
-  (void)co_await (id.reactor == 0 ? add(*this) : all_.call<void>(env_, id.reactor, add));
+  auto step = id.reactor == 0 ? add(*this) : all_.call<void>(env_, id.reactor, add);
+  (void)co_await std::move(step).result();
   co_return id;
 }
 

@@ -231,9 +231,8 @@ Task<Status> Locks::take(MachinePtr machine, LockerPtr locker, client::Lock lock
   const Result<void> opened = co_await open(locker).result();
   if (!opened) co_return status_of(opened.error().code);
   client::FileSystem* const files = locker->share->files;
-  const Result<bool> got =
-      co_await (reclaim ? files->reclaim_lock(*locker->handle, lock) : files->set_lock(*locker->handle, lock))
-          .result();
+  auto step = reclaim ? files->reclaim_lock(*locker->handle, lock) : files->set_lock(*locker->handle, lock);
+  const Result<bool> got = co_await std::move(step).result();
   // What was locked through the handle went with the session. The client is told to ask for it again.
   if (!got && sessions_lost_.at(files) != files->lease_stats().sessions_lost) co_return Status::grace;
   if (!got) co_return status_of(got.error().code);

@@ -103,7 +103,7 @@ class AclTest : public ::testing::Test {
     if (pick(1) == 0) out.rights |= AclEntry::kExecute;
     if (pick(1) == 0) out.rights |= AclEntry::kWriteData | AclEntry::kAppendData | AclEntry::kDeleteChild;
     if (pick(9) == 0) out.rights ^= kRights[pick(kRights.size() - 1)];
-    if (directory && pick(2) == 0) out.flags = kInherited | (pick(1) == 0 ? AclEntry::kNotItself : 0);
+    if (directory && pick(2) == 0) out.flags = kInherited | (pick(1) == 0 ? u32{AclEntry::kNotItself} : 0);
     constexpr std::array kNames = {"OWNER@", "GROUP@", "EVERYONE@"};
     const u32 who = pick(4);
     out.who = who < kNames.size() ? kNames[who] : std::to_string(1 + pick(kIds));

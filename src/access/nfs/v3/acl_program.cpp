@@ -124,7 +124,9 @@ Task<Answer> AclProgram::answer_now(Call call, bool* is_for_later) {
   *is_for_later = status == Status::try_later;
   XdrWriter out;
   out.put(status);
-  out.put(target ? co_await attributes_now(target->share, target->inode.id) : std::optional<Attributes>());
+  std::optional<Attributes> attributes;
+  if (target) attributes = co_await attributes_now(target->share, target->inode.id);
+  out.put(attributes);
   if (done && what == AclCall::get) {
     out.put(which);
     out.put(sent(lists.access, target->inode, (which & kAccessList) != 0, 0));

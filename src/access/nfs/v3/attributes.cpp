@@ -62,7 +62,8 @@ Told access(Context& context, Asked<Access> asked) {
   const bool directory = asked.target.inode.type == client::FileType::directory;
   const bool writable = !asked.target.share->rule.read_only;
   const bool may_read = co_await context.may(asked.target, meta::kMayRead);
-  const bool may_write = writable && co_await context.may(asked.target, meta::kMayWrite);
+  bool may_write = false;
+  if (writable) may_write = co_await context.may(asked.target, meta::kMayWrite);
   const bool may_run = co_await context.may(asked.target, meta::kMayExecute);
   u32 may = 0;
   if (may_read) may |= kRead;

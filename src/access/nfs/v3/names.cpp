@@ -51,10 +51,11 @@ Told lookup(Context& context, Asked<OfPlace> asked) {
   client::Inode found;
   if (name == "." || (name == ".." && directory.is_top()))  // nothing above an export can be reached
     found = directory.inode;
-  else if (name == "..")
-    found = co_await directory.reads().get_attributes(
-        directory.inode.parent == InodeId{} ? directory.reads().root() : directory.inode.parent);
-  else
+  else if (name == "..") {
+    const InodeId above =
+        directory.inode.parent == InodeId{} ? directory.reads().root() : directory.inode.parent;
+    found = co_await directory.reads().get_attributes(above);
+  } else
     found = co_await directory.reads().lookup(directory.inode.id, name, directory.caller);
   XdrWriter out = success();
   out.put(context.handle_of(*directory.share, found));
@@ -168,7 +169,8 @@ Told rename(Context& context, Asked<Rename> asked) {
   co_await asked.target.files().rename(std::move(rename));
   XdrWriter out = success();
   out.put(co_await directory_changed(asked.target.share, change));
-  out.put(co_await directory_changed(to.share, other ? *other : change));
+  auto& of_target = other ? *other : change;
+  out.put(co_await directory_changed(to.share, of_target));
   co_return out;
 }
 

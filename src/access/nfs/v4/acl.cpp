@@ -27,7 +27,7 @@ constexpr std::string_view kAlwaysAllowed = "nobody can be denied t and c, nor t
 constexpr std::string_view kDeniedFirst = "entries that deny belong right before the one of EVERYONE@";
 
 constexpr u32 writing(bool directory) {
-  return AclEntry::kWriteData | AclEntry::kAppendData | (directory ? AclEntry::kDeleteChild : 0);
+  return AclEntry::kWriteData | AclEntry::kAppendData | (directory ? u32{AclEntry::kDeleteChild} : 0);
 }
 u32 rights_of(u16 permissions, bool directory) {
   u32 out = 0;

@@ -110,7 +110,7 @@ Done access(Compound& c) {
     if (co_await c.context.may(target, meta::kMayRead)) may |= kMayReadIt | kMayReadXattrs | kMayListXattrs;
     if (co_await c.context.may(target, meta::kMayExecute)) may |= directory ? kMayLookUp : kMayRun;
     if (!target.share->rule.read_only && co_await c.context.may(target, meta::kMayWrite))
-      may |= kMayModify | kMayExtend | kMayWriteXattrs | (directory ? kMayDelete : 0);
+      may |= kMayModify | kMayExtend | kMayWriteXattrs | (directory ? u32{kMayDelete} : 0);
   }
   c.out.put(wanted & kAll);
   c.out.put(wanted & may);

@@ -162,8 +162,10 @@ Done return_layout(Compound& c) {
   if (args.reclaims) co_return c.refuse(Status::no_grace);
   Layouts& layouts = c.session->client->layouts;
   if (args.what != ReturnLayout::What::file) {
-    const bool all = args.what == ReturnLayout::What::all;
-    layouts.remove_all(all ? nullptr : &(co_await c.target()).files());
+    if (args.what == ReturnLayout::What::all)
+      layouts.remove_all(nullptr);
+    else
+      layouts.remove_all(&(co_await c.target()).files());
     c.out.put(std::optional<Stateid>());
     co_return Result<void>();
   }

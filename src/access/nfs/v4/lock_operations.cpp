@@ -129,8 +129,11 @@ Done lock(Compound& c) {
   if ((locks->open->mode.access & needed) == 0) co_return c.refuse(Status::open_mode);
   client::FileSystem& files = *locks->open->share->files;
   const bool takes_left = reclaim && !CFS_MUTANT(nfs_restart_shuts_out_holder);
-  bool got = takes_left ? co_await reclaim_range(&c, locks->open, wanted)
-                        : co_await files.set_lock(locks->open->use.handle(), wanted);
+  bool got = false;
+  if (takes_left)
+    got = co_await reclaim_range(&c, locks->open, wanted);
+  else
+    got = co_await files.set_lock(locks->open->use.handle(), wanted);
   if (!got && reclaim) {
     c.context.note_refused_reclaim(c.call.peer, locks->open->inode);
     co_return c.refuse(Status::reclaim_bad);

@@ -181,8 +181,8 @@ Done lookup_parent(Compound& c) {
     co_await c.context.check(directory, meta::kMayExecute);
     if (!directory.is_top()) {
       const InodeId parent = directory.inode.parent;
-      c.set_current(directory, co_await directory.files().get_attributes(
-                                   parent == InodeId{} ? directory.files().volume().root : parent));
+      const InodeId above = parent == InodeId{} ? directory.files().volume().root : parent;
+      c.set_current(directory, co_await directory.files().get_attributes(above));
       co_return Result<void>();
     }
     below = nfs::path_of(directory.share->rule);
@@ -224,8 +224,9 @@ Done create(Compound& c) {
   const bool is_directory = node.type == client::FileType::directory;
   detail::DirectoryChange change = c.context.change_of(directory);
   co_await change.begin();
-  client::Inode made = is_directory ? co_await directory.files().make_directory(std::move(node))
-                                    : co_await directory.files().make_node(std::move(node));
+  auto step = is_directory ? directory.files().make_directory(std::move(node))
+                           : directory.files().make_node(std::move(node));
+  client::Inode made = co_await std::move(step);
   made = co_await detail::complete(c.context, directory, std::move(made), std::move(wanted.change));
   if (lists) co_await detail::set_lists({directory.share, made, directory.caller}, std::move(*lists));
   c.set_current(directory, made);
@@ -275,7 +276,8 @@ Done rename(Compound& c) {
     co_await other.emplace(c.context.directory_changes, to.files(), to.inode.id).begin();
   co_await to.files().rename(std::move(rename));
   c.out.put(co_await change_since(from, change));
-  c.out.put(co_await change_since(to, other ? *other : change));
+  auto& of_target = other ? *other : change;
+  c.out.put(co_await change_since(to, of_target));
   co_return Result<void>();
 }
 

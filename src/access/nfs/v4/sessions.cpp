@@ -106,7 +106,7 @@ Done exchange_id(Compound& c) {
   if (known.status != Status::ok) co_return c.refuse(known.status);
   c.out.put(known.client->id);
   c.out.put(known.client->sequence);
-  c.out.put(kKnowsLayouts | (known.client->confirmed ? kConfirmed : 0));
+  c.out.put(kKnowsLayouts | (known.client->confirmed ? u32{kConfirmed} : 0));
   c.out.put(u32{0});  // no protection beyond that of the connection
   // Which server this is: each process has sessions of its own. And in which scope: file handles are the same
   // in the whole cluster. Only within one scope do clients ask another server for their locks.

@@ -216,8 +216,8 @@ Task<Result<void>> Catalog::record_former_keys(std::string name, Place place, u3
   co_await tree_.make_directories("former", Caller());
   const Result<client::Inode> stale = co_await tree_.stat("former/" + name, Caller()).result();
   co_await ignoring(stale, Errc::not_found);
-  co_return co_await write_record("former", name, wire::encode(former), stale ? stale->id : InodeId())
-      .result();
+  const InodeId replaced = stale ? stale->id : InodeId();
+  co_return co_await write_record("former", name, wire::encode(former), replaced).result();
 }
 
 Task<Result<void>> Catalog::withdraw_former_keys(std::string name, Place place, AccessKey creator) {

@@ -239,8 +239,9 @@ class GatewayImpl final : public Gateway {
     if (!exchange->answered.is_set()) context_.background.spawn(run(exchange));
     const bool may_be_slow = exchange->route != nullptr && exchange->route->has(Route::kMayBeSlow);
     http::Response response;
-    if (co_await exchange->answered.wait_until(may_be_slow ? context_.env.now() + kKeepAliveInterval
-                                                           : runtime::Instant::never())) {
+    const runtime::Instant until =
+        may_be_slow ? context_.env.now() + kKeepAliveInterval : runtime::Instant::never();
+    if (co_await exchange->answered.wait_until(until)) {
       response = std::move(*exchange->response);
     } else {
       response = http::make_response(200, "", "application/xml");

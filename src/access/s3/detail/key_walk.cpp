@@ -38,10 +38,9 @@ struct KeyWalk {
   Task<Result<void>> walk(WalkedDirectory directory) {
     const std::string& base = directory.base;
     if (!directory.mirror && !base.empty()) emit(directory, base);
+    const auto& listed = directory.mirror ? *directory.mirror : *directory.live;
     const Result<NameCache::Names> sorted =
-        co_await bucket.context.names
-            .get(bucket.files(), directory.mirror ? *directory.mirror : *directory.live,
-                 directory.mirror.has_value(), freshness)
+        co_await bucket.context.names.get(bucket.files(), listed, directory.mirror.has_value(), freshness)
             .result();
     if (!sorted) co_return ignoring(sorted, Errc::stale, Errc::not_found);
     const bool is_current = !directory.mirror && (*sorted)->is_current(*directory.live, freshness.request);
@@ -117,7 +116,8 @@ Task<Result<std::vector<ListedKey>>> walk_keys(const OpenBucket& bucket, KeyFilt
                                                bool with_history, std::set<std::string>* unreadable) {
   std::vector<ListedKey> keys;
   WalkedDirectory start{.base = filter.prefix.substr(0, filter.prefix.rfind('/') + 1)};
-  const Location at = co_await locate(bucket, start.base.empty() || check_key(start.base) ? start.base : "");
+  const std::string base = start.base.empty() || check_key(start.base) ? start.base : "";
+  const Location at = co_await locate(bucket, base);
   if (at.key != start.base) co_return keys;
   lowest = std::max(lowest, filter.prefix);
   if (at.has_parents()) {

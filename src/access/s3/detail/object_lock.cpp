@@ -83,8 +83,8 @@ Task<Result<std::optional<meta::RetentionChange>>> plan_lock(const OpenBucket& b
     co_return invalid_argument("the retain-until date must be in the future");
   }
   if (!change.sets_period() && !change.legal_hold) co_return std::nullopt;
-  co_await check_lock_allowed(bucket.files(), bucket.tree.root(),
-                              change.until != 0 ? static_cast<u64>(change.until - now) : change.seconds);
+  const u64 seconds = change.until != 0 ? static_cast<u64>(change.until - now) : change.seconds;
+  co_await check_lock_allowed(bucket.files(), bucket.tree.root(), seconds);
   co_return change;
 }
 

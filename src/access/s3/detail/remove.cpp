@@ -101,7 +101,8 @@ Task<Result<Deleted>> delete_versioned(const OpenBucket& bucket, const Location&
   const std::optional<Object> current = co_await current_object(bucket, at);
   History history = co_await History::load(bucket, at, current);
   const bool removes_current = current && (version.empty() || version == current->version());
-  co_await check_may_remove(bucket, history.guard(), removes_current ? at.entry->uid : bucket.caller.uid);
+  const u32 owner = removes_current ? at.entry->uid : bucket.caller.uid;
+  co_await check_may_remove(bucket, history.guard(), owner);
   if (!version.empty())
     co_return co_await delete_version(bucket, at, history, current, version, conditions, bypass_governance);
   if (current) co_await conditions.check(current);

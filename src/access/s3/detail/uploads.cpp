@@ -63,8 +63,8 @@ Task<Result<std::optional<Upload>>> find_upload(const OpenBucket& bucket, std::s
   if (!directory || id.size() != 32 || !from_hex(id)) co_return std::nullopt;
   directory = co_await bucket.lookup(directory->id, id);
   const u32 uid = bucket.caller.uid;
-  if (!directory || (uid != 0 && uid != directory->uid && uid != (co_await bucket.root()).uid))
-    co_return std::nullopt;
+  if (!directory) co_return std::nullopt;
+  if (uid != 0 && uid != directory->uid && uid != (co_await bucket.root()).uid) co_return std::nullopt;
   const Result<Buffer> stored = co_await bucket.files().get_xattr(directory->id, kRecordXattr).result();
   if (failed_with(stored, Errc::no_data, Errc::stale)) co_return std::nullopt;
   UploadRecord record = co_await wire::decode<UploadRecord>(co_await stored);

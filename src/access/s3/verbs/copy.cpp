@@ -61,7 +61,8 @@ Task<Result<Checksum>> copy_content(const Call& call, const CopySource& source, 
     co_await to->write(done, block);
     done += block.size();
   }
-  co_return Checksum{algorithm, (co_await hasher.finish())[algorithm]};
+  auto digests = co_await hasher.finish();
+  co_return Checksum{algorithm, digests[algorithm]};
 }
 
 Result<bool> is_replaced(const Call& call, const std::string& header) {

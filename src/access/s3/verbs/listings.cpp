@@ -94,7 +94,8 @@ Task<Result<void>> add_history_rows(const OpenBucket& bucket, const ListQuery& q
   for (auto next = versions.begin(); next != versions.end() && rows.size() <= query.max_keys; ++next) {
     if (next->position >= below) continue;
     const bool is_latest = !current && next == versions.begin() && next->is_delete_marker;
-    rows.push_back({at.key, co_await history.load_version(*next), is_latest, next->position});
+    auto version = co_await history.load_version(*next);
+    rows.push_back({at.key, std::move(version), is_latest, next->position});
   }
   co_return Result<void>();
 }

@@ -33,7 +33,8 @@ Reply get_bucket_policy(Call& call) {
 
 Reply put_bucket_policy(Call& call) {
   const bool is_put = call.request.method == "PUT";
-  const bool is_public = is_put && (co_await Policy::parse(call.document, call.bucket_name)).is_public();
+  bool is_public = false;
+  if (is_put) is_public = (co_await Policy::parse(call.document, call.bucket_name)).is_public();
   bool is_blocked = false;
   co_await configure_bucket(call, [&](Bucket& bucket) {
     is_blocked = is_public && bucket.public_access_block && bucket.public_access_block->block_policy;

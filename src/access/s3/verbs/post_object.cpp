@@ -52,7 +52,8 @@ Task<Result<AccessKey>> find_form_signer(Context& context, const Pairs& fields) 
     co_return invalid_argument("a form needs an access key, a policy and a signature");
   std::optional<AccessKey> key = co_await context.catalog.find_key(name);
   if (!key) co_return refuse(403, "InvalidAccessKeyId", "the access key does not exist");
-  co_await verify_form_signature(policy, signature, is_v4 ? credential.substr(slash) : "", key->secret);
+  const auto scope = is_v4 ? credential.substr(slash) : "";
+  co_await verify_form_signature(policy, signature, scope, key->secret);
   co_return std::move(*key);
 }
 

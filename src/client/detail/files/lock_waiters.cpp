@@ -77,8 +77,8 @@ Task<void> LockWaiters::keep_places(InodeId inode, FileWaits file) {
   while (!common_.stopping.is_set()) {
     std::erase_if(file->waiters, [](const auto& each) { return each.expired(); });
     if (file->waiters.empty() && file->left.empty()) break;
-    const bool is_due = !file->left.empty() ||
-                        !co_await file->changed.wait_until(common_.env.now() + meta::kLockPlaceRenewed);
+    bool is_due = !file->left.empty();
+    if (!is_due) is_due = !co_await file->changed.wait_until(common_.env.now() + meta::kLockPlaceRenewed);
     if (is_due) co_await send_places(inode, file);
   }
   file->is_kept = false;

@@ -119,8 +119,8 @@ Task<void> LeaseSlices::await_unlocks(Shared file, FilePtr open, u64 owner) {
   if (own != open->locks.grants.end() && std::get<0>(own->first) == owner) co_return;
   const runtime::Instant deadline = common_.env.now() + meta::kMaxSlice;
   while (wants_slice(*file, open->id()) && has_locks_at_shard(open->id()))
-    if (!co_await file->changed.wait_until(deadline) && common_.env.now() >= file->not_before)
-      file->not_before = common_.env.now() + file->backoff.next();
+    if (!co_await file->changed.wait_until(deadline))
+      if (common_.env.now() >= file->not_before) file->not_before = common_.env.now() + file->backoff.next();
 }
 
 void LeaseSlices::after_lock(const meta::SetLock& done) {

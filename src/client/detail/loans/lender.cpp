@@ -492,8 +492,8 @@ Task<void> Lender::watch() {
     }
     const bool any_trusted = std::ranges::any_of(
         terms_, [this](const auto& each) { return env_.now() < each.second->trusted_until; });
-    (void)co_await woken_->wait_until(any_trusted ? env_.now() + kExtendTrustEvery
-                                                  : runtime::Instant::never());
+    const runtime::Instant until = any_trusted ? env_.now() + kExtendTrustEvery : runtime::Instant::never();
+    (void)co_await woken_->wait_until(until);
   }
 }
 

@@ -18,7 +18,8 @@ Task<Result<void>> renew_chunks(ClusterSession* session, const PendingChange* ch
     const bool unique = session->volume().policy.data.dedupe == meta::Dedupe::off;
     if (unique)
       for (Buffer& chunk : chunks) chunk = data::unique_chunk(chunk, session->common().env.random());
-    set_chunks(*commit, co_await (unique ? io->store_unique(chunks) : io->store(chunks)));
+    auto step = unique ? io->store_unique(chunks) : io->store(chunks);
+    set_chunks(*commit, co_await std::move(step));
   }
   co_return Result<void>();
 }

@@ -201,9 +201,10 @@ Task<Result<void>> Replayer::replay_all() {
       if (goes_alone(log.changes()[i])) count = std::max<std::size_t>(i, 1);
     const std::size_t planned = count;
     Result<void> done = fail(Errc::stale, "another client changed or locked what it depends on");
-    if (count != 0)
-      done = co_await (log.changes().front().basis.request_kind != 0 ? send_request() : send_batch(&count))
-                 .result();
+    if (count != 0) {
+      auto step = log.changes().front().basis.request_kind != 0 ? send_request() : send_batch(&count);
+      done = co_await std::move(step).result();
+    }
     const Errc code = done ? Errc::ok : done.error().code;
     if (code == Errc::cancelled) co_return done;
     if (code == Errc::fenced || code == Errc::conflict) {  // a further session, or pins that have ended

@@ -88,10 +88,9 @@ Task<Result<void>> AttributeRestorer::give(InodeId inode, AllAttributes wanted) 
   Shortfall missing;
   const Inode& like = wanted.inode;
   const Inode now = co_await files.get_attributes(inode);
-  missing.note(co_await give_owner(this, now, like).result(),
-               now.uid == like.uid ? fmt::format("its group {}", like.gid)
-                                   : fmt::format("its owner {}:{}", like.uid, like.gid),
-               true);
+  const std::string owner = now.uid == like.uid ? fmt::format("its group {}", like.gid)
+                                                : fmt::format("its owner {}:{}", like.uid, like.gid);
+  missing.note(co_await give_owner(this, now, like).result(), owner, true);
   const std::string access_list = access_list_of(wanted);
   if ((like.flags & meta::kHasAccessAcl) != 0 && access_list.empty())
     missing.note(fail(Errc::too_big, "the trash did not keep it"), "its access control list", true);

@@ -190,12 +190,15 @@ auto SnapshotAdmin::measure() const -> Task<SnapshotSpace> {
 }
 
 auto SnapshotAdmin::clone(std::string snapshot, std::string name) const -> Task<meta::Volume> {
-  const meta::Snapshot source = co_await (snapshot.empty() ? create("", "", true) : find(snapshot));
+  auto step = snapshot.empty() ? create("", "", true) : find(snapshot);
+  const meta::Snapshot source = co_await std::move(step);
   const meta::CreateClone request{source.ref, std::move(name), env.random().next()};
   Result<meta::Volume> made = co_await call_catalog(this, request).result();
   if (!made && snapshot.empty()) (void)co_await remove(std::vector(1, source.ref.id)).result();
-  while (made && !(co_await clone_progress(this, made->id)).started && co_await is_flattening(this, made->id))
+  while (made) {
+    if ((co_await clone_progress(this, made->id)).started || !co_await is_flattening(this, made->id)) break;
     co_await env.executor().sleep(20ms);
+  }
   co_return made;
 }
 

@@ -196,7 +196,8 @@ auto SnapshotAdmin::diff(std::string from, std::string to, std::string path) con
     -> Task<std::vector<SnapshotChange>> {
   const meta::Snapshot older = co_await find(std::move(from));
   path = co_await path_in_snapshot(older, path);
-  const meta::Snapshot newer = co_await (to.empty() ? create("", "", true) : find(to));
+  auto step = to.empty() ? create("", "", true) : find(to);
+  const meta::Snapshot newer = co_await std::move(step);
   path = co_await path_in_snapshot(newer, path);
   auto changes = co_await diff_snapshots(this, older.ref, newer.ref, std::move(path)).result();
   if (to.empty()) (void)co_await remove(std::vector(1, newer.ref.id)).result();  // or it expires

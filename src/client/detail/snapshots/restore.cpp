@@ -42,7 +42,8 @@ class Restorer {
     // A file and its copy did not both fit. If the result does, such files are removed before they are
     // copied.
     co_await files_.flush_all();
-    const Place top = path.empty() ? at : co_await descend(at, path);
+    Place top = at;
+    if (!path.empty()) top = co_await descend(at, path);
     const Result<void> fits =
         co_await check_restorable(&admin_, top.path, top.wanted, top.live, at.live.quota_directory).result();
     is_retry_ = fits.has_value();
@@ -174,8 +175,9 @@ class Restorer {
       if (is_directory(place.live)) co_await restore_directory(place);
       if (!exists(place.wanted) && is_directory(place.live) && meta::is_s3_state(place.path))
         co_return Result<void>();
-      co_await (is_directory(place.live) ? files_.remove_directory(directory, name, Caller())
-                                         : files_.unlink(directory, name, Caller()));
+      auto step = is_directory(place.live) ? files_.remove_directory(directory, name, Caller())
+                                           : files_.unlink(directory, name, Caller());
+      co_await std::move(step);
       ++report_.removed;
       place.live = {};
     }
@@ -283,9 +285,9 @@ class Restorer {
     }
     const InodeId directory = parent.live.id;
     const std::string temporary = fmt::format(".claudefs-restore-{:016x}", admin_.env.random().next());
-    const Result<Inode> made = co_await (copy != InodeId{} ? files_.link(copy, directory, temporary, Caller())
-                                                           : make_copy(place.wanted, directory, temporary))
-                                   .result();
+    auto step = copy != InodeId{} ? files_.link(copy, directory, temporary, Caller())
+                                  : make_copy(place.wanted, directory, temporary);
+    const Result<Inode> made = co_await std::move(step).result();
     Result<void> done = made ? Result<void>() : fail(made.error());
     if (done && !is_unchanged(place)) done = co_await check_saved(parent, place, name).result();
     const RenameRequest publish{directory, temporary, directory, name};

@@ -130,8 +130,8 @@ Task<Result<data::StoredChunks>> store_chunks(ClusterSession* session, std::vect
   SpaceWait wait(*session, bytes);
   for (;;) {
     const std::shared_ptr<data::ChunkIo> io = session->chunk_io();
-    Result<data::StoredChunks> stored =
-        co_await (unique ? io->store_unique(chunks, source) : io->store(chunks, source)).result();
+    auto step = unique ? io->store_unique(chunks, source) : io->store(chunks, source);
+    Result<data::StoredChunks> stored = co_await std::move(step).result();
     if (stored || stored.error().code != Errc::no_space) co_return stored;
     if (!co_await wait.next_attempt()) co_return stored;
   }

@@ -124,8 +124,8 @@ Task<Result<void>> Committer::commit_bytes(FilePtr file, FlushMode mode) {
     CommitPart part = take_for_commit(parts);
     part.is_awaited = mode == FlushMode::awaited && parts.empty();
     const bool rides = parts.empty() && !changes.empty();
-    Result<void> done =
-        co_await commit_part(file, part, rides ? changes : std::vector<meta::SetAttributes>()).result();
+    auto riding = rides ? changes : std::vector<meta::SetAttributes>();
+    Result<void> done = co_await commit_part(file, part, std::move(riding)).result();
     if (!done && rides && is_refusal(done.error().code) && !session_.refusal()) {
       refuse_changes(*file, changes.size(), done.error());
       co_return co_await commit_part(file, part, {}).result();

@@ -45,8 +45,10 @@ Task<Result<bool>> WriteBack::make_room(FilePtr file, u64 bytes, LeaseCache::Use
 // A reservation may wait for a purge for longer than a recall may.
 Task<void> WriteBack::release_when_recalled(InodeId inode, std::weak_ptr<LeaseCache::Use> use) {
   constexpr runtime::Duration kCheckEvery = std::chrono::milliseconds(200);
-  while (!use.expired() && !co_await common_.stopping.wait_until(common_.env.now() + kCheckEvery))
+  while (!use.expired()) {
+    if (co_await common_.stopping.wait_until(common_.env.now() + kCheckEvery)) break;
     if (const auto held = use.lock(); held && leases_.is_leaving(inode)) co_return held->release();
+  }
 }
 
 Task<Result<void>> WriteBack::wait_for_room(FilePtr file, u64 bytes) {

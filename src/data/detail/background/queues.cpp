@@ -82,8 +82,10 @@ Task<void> SegmentIndexer::run(ShardId shard) {
       (void)has_strip_sums(rows);
     };
     co_await background_.warm(shard, std::move(heads));
-    while (has_work(shard) && co_await background_.router.call(shard, IndexSegments()).result())
+    while (has_work(shard)) {
+      if (!co_await background_.router.call(shard, IndexSegments()).result()) break;
       co_await executor.sleep(kIndexerPause);
+    }
     co_await runtime::sleep_until_round(executor, kIndexerRound);
   }
 }

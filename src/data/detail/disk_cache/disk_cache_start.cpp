@@ -48,8 +48,9 @@ Task<Result<void>> DiskCacheImpl::open_file() {
   if (slots_ < kSlotsLeast)
     co_return fail(Errc::invalid_argument,
                    fmt::format("{} bytes are too few for a disk cache", options_.bytes));
-  file_ = co_await (options_.open_file ? options_.open_file(options_.path)
-                                       : env_.disk().open(options_.path, runtime::OpenMode::create));
+  auto step = options_.open_file ? options_.open_file(options_.path)
+                                 : env_.disk().open(options_.path, runtime::OpenMode::create);
+  file_ = co_await std::move(step);
   const u64 size = u64{slots_} * shape_.bytes;
   const u64 before = co_await file_->size();
   if (before > size) co_await file_->truncate(size);

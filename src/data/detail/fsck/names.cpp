@@ -308,7 +308,8 @@ Task<Result<void>> check_names_in(FsckRun& run, Slice& slice) {
     co_await run.settle();
     Seen seen;
     if (clones) seen.flattening = clones->volumes;
-    co_await read_entries(run, seen, selection, number == 0 && slice.is_first());
+    const bool is_first = number == 0 && slice.is_first();
+    co_await read_entries(run, seen, selection, is_first);
     co_await run.settle();
     co_await read_inodes_after(run, seen, selection);
     co_await read_fragments(run, seen);

@@ -162,7 +162,8 @@ Task<Result<void>> one_pass(FsckRun& run, Pass& pass, int number) {
     run.progress(
         {fmt::format("{}, pass {}: reading extents of shard", pass.slice.label("references"), number + 1),
          shard, run.shards()});
-    co_await mark_shard(run, pass, ShardId{shard}, first && pass.slice.is_first());
+    const bool is_first = first && pass.slice.is_first();
+    co_await mark_shard(run, pass, ShardId{shard}, is_first);
     co_await mark_bases(run, pass, ShardId{shard});
   }
   co_await run.settle();

@@ -221,8 +221,10 @@ Task<Result<void>> check_segments_in(FsckRun& run, Slice& slice) {
           const auto use = uses.find(record.id);
           if (record.changed > start[shard])
             changed.insert(record.id);
-          else
-            co_await compare(run, record, use == uses.end() ? Uses{} : use->second);
+          else {
+            const Uses used = use == uses.end() ? Uses{} : use->second;
+            co_await compare(run, record, used);
+          }
         }
         co_await ask_holders(run, std::move(sealed));
         co_await check_places(run, ShardId{shard}, std::move(away));

@@ -63,8 +63,8 @@ Task<void> Scrubber::pass() {
     if (!co_await turn(held.length)) co_return;
     co_await check(held);
   }
-  if (start && !(co_await check_shards(start, std::nullopt) && co_await check_shards(std::nullopt, start)))
-    co_return;
+  if (start && !co_await check_shards(start, std::nullopt)) co_return;
+  if (start && !co_await check_shards(std::nullopt, start)) co_return;
   status_.running = false;
   status_.last_complete = background_.env.wall_now().ns / 1'000'000'000;
 }

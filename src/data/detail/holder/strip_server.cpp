@@ -135,7 +135,8 @@ StripServer::Answer StripServer::read(ShardRead message, net::Request request) {
       co_return net::TypedReply<net::Empty>{{}, std::move(*bytes)};
     CFS_PROBE(data_read_repeated_by_owner, "a strip read fails, and the reactor of its drive repeats it");
   }
-  co_return net::TypedReply<net::Empty>{{}, co_await read_from_store(message)};
+  Buffer bytes = co_await read_from_store(message);
+  co_return net::TypedReply<net::Empty>{{}, std::move(bytes)};
 }
 
 Task<Result<net::TypedReply<ShardReadMany::Reply>>> StripServer::read_many(ShardReadMany message,

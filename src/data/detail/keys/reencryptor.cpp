@@ -81,7 +81,8 @@ Task<Result<void>> Reencryptor::rewrite(ShardId shard, Hlc cutoff) {
     });
     for (const SegmentBatch& batch :
          into_batches(background_.state(shard), std::exchange(walk.segments, {}), background_.wall())) {
-      while (!background_.stopping && co_await waits_for_uploads(&background_, shard, batch.kept)) {
+      while (!background_.stopping) {
+        if (!co_await waits_for_uploads(&background_, shard, batch.kept)) break;
         progress_[shard].problem = "it waits for uploads to the object store";
         co_await background_.env.executor().sleep(1s);
         progress_[shard].problem.clear();

@@ -72,7 +72,8 @@ Task<Result<u64>> Consolidator::read_file(InodeId inode, u64 bytes_max, std::map
                                           std::map<InodeId, u64>& versions) {
   Pages<meta::GetExtents> pages(background_.router, inode.shard(), {inode, 0, meta::kFileSizeMax});
   meta::RegionWork work{{.inode = inode}};
-  for (u64 bytes = 0; bytes < bytes_max && co_await pages.next();) {
+  for (u64 bytes = 0; bytes < bytes_max;) {
+    if (!co_await pages.next()) break;
     const meta::Inode& file = pages.page.inode;
     if (versions.try_emplace(inode, file.data_version).first->second != file.data_version)
       co_return fail(Errc::conflict, "written meanwhile");

@@ -85,7 +85,8 @@ Task<std::vector<SegmentRecord>> Reducer::choose(ShardId shard, const RetryTimes
   bool long_due = false;
   const std::string queue = queue_prefix(SegmentQueue::recompress);
   QueueWalk walk(*queues, queue, queue_key_after(queue, earlier(background_.wall(), after_)));
-  while (out.size() < kSegmentsPerRound && co_await walk.next()) {
+  while (out.size() < kSegmentsPerRound) {
+    if (!co_await walk.next()) break;
     const Hlc now = background_.wall();
     for (SegmentRecord& record : walk.segments) {
       if (record.state != SegmentState::sealed || record.reduced || record.live_bytes <= 0 ||

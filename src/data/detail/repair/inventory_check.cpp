@@ -265,7 +265,8 @@ Task<std::set<NodeId>> InventoryCheck::check_ranges(std::vector<store::SegmentId
                                                     std::set<NodeId> nodes) {
   std::set<NodeId> silent;
   SegmentWalk walk(background_, shard_, std::move(ranges));
-  while (!nodes.empty() && co_await walk.next()) {
+  while (!nodes.empty()) {
+    if (!co_await walk.next()) break;
     std::erase_if(walk.segments, std::not_fn(needs_protection));
     for (const NodeId node : co_await ask_holders(std::move(walk.segments), nodes))
       silent.insert(nodes.extract(node));

@@ -289,12 +289,14 @@ Task<std::vector<Repairer::Job>> Repairer::group_jobs(LedShard& led, const Polic
   std::vector<Job> jobs;
   for (auto& [spare, queue] : weak) {
     QueueWalk walk(queues, std::move(queue));
-    while (jobs.size() < kSegmentsPerRound && co_await walk.next())
+    while (jobs.size() < kSegmentsPerRound) {
+      if (!co_await walk.next()) break;
       for (const SegmentRecord& record : walk.segments)
         if (led.retry.contains(record.id))
           led.waiting_bytes -= std::min<u64>(led.waiting_bytes, record.length);
         else if (led.losses.lost(record) == 0)
           add_job(led, policy, record, jobs);
+    }
   }
   co_return jobs;
 }

@@ -90,9 +90,11 @@ Task<std::vector<SegmentId>> Restriper::choose() {
   if (!queues) co_return out;
   for (const StripeClass& stripes : due) {
     QueueWalk walk(*queues, queue_prefix(SegmentQueue::restripe, stripes.partition()));
-    while (out.size() < kSegmentsPerRound && co_await walk.next())
+    while (out.size() < kSegmentsPerRound) {
+      if (!co_await walk.next()) break;
       for (const SegmentRecord& record : walk.segments)
         if (!retry_.contains(record.id)) out.push_back(record.id);
+    }
   }
   co_return out;
 }

@@ -146,8 +146,8 @@ Task<void> Balancer::choose_in(const SegmentQueues& queues, const PlacementGroup
   for (const Move& move : out) chosen.insert(move.record.id);
   for (const auto& [group, sums] : groups) {
     QueueWalk walk(queues, queue_prefix(group));
-    while (group.needed && out.size() < kMovesMost && targets.can_move(group.holders, part) &&
-           co_await walk.next()) {
+    while (group.needed && out.size() < kMovesMost && targets.can_move(group.holders, part)) {
+      if (!co_await walk.next()) break;
       std::erase_if(walk.segments, [&](const SegmentRecord& record) {
         return record.state != SegmentState::sealed || record.live_bytes <= 0 ||
                record.changed >= settled_before || chosen.contains(record.id);

@@ -145,7 +145,8 @@ Task<std::vector<SegmentRecord>> Compactor::choose_in(const SegmentQueues& queue
   for (std::size_t rank = 0; rank < kGarbageClasses.size() && garbage.dead != 0; ++rank) {
     if (kGarbageClasses[rank] < policy.always_from && !garbage.exceeds(policy)) break;
     QueueWalk walk(queues, queue_prefix(queue, rank));
-    while (candidates.size() < kSegmentsPerRound && co_await walk.next())
+    while (candidates.size() < kSegmentsPerRound) {
+      if (!co_await walk.next()) break;
       for (SegmentRecord& record : walk.segments)
         // Garbage that is about to go, or cannot go yet, is no reason to compact other segments.
         if (retry.contains(record.id) || background_.cold.awaits_upload(background_, record) ||
@@ -153,6 +154,7 @@ Task<std::vector<SegmentRecord>> Compactor::choose_in(const SegmentQueues& queue
           garbage.dead -= std::min(garbage.dead, record.dead_bytes());
         else if (settled(record, background_.wall()))
           candidates.push_back(std::move(record));
+    }
   }
   co_return choose_for_compaction(std::move(candidates), garbage, background_.wall(), policy);
 }

@@ -46,8 +46,8 @@ Task<void> BlobChecker::run(ShardId shard) {
     if (objects == nullptr) continue;
     if (progress.samples) co_await sample(shard);
     if (round == done && progress.checked_in.lock() == objects && progress.suspects.empty()) continue;
-    const Result<void> checked =
-        co_await check(shard, round == done ? std::nullopt : std::optional(round)).result();
+    const auto due = round == done ? std::nullopt : std::optional(round);
+    const Result<void> checked = co_await check(shard, due).result();
     if (runtime::report_outcome("tier_check", checked, shard)) {
       done = round;
       progress.checked_in = objects;

@@ -101,7 +101,8 @@ double Evictor::part_to_free() const {
 // their volume's policy evicts.
 Task<void> Evictor::choose_unused(const SegmentQueues* queues, Victims* out, std::size_t* skipped) {
   QueueWalk rewritten(*queues, queue_prefix(SegmentQueue::evict_soon));
-  while (out->size() < kEvictionsPerRound && co_await rewritten.next()) {
+  while (out->size() < kEvictionsPerRound) {
+    if (!co_await rewritten.next()) break;
     FlashRules rules(*queues->state(), background_.wall());
     for (SegmentRecord& record : rewritten.segments)
       if (const auto place = place_if_evictable(*queues->state(), rules, record))
@@ -117,7 +118,8 @@ Task<void> Evictor::choose_unused(const SegmentQueues* queues, Victims* out, std
         *queues, queue,
         queue_key_after(queue, earlier(background_.wall(), std::chrono::seconds(policy.after_seconds))));
     const std::size_t enough = out->size() + kEvictionsPerRound;
-    while (out->size() < enough && co_await walk.next()) {
+    while (out->size() < enough) {
+      if (!co_await walk.next()) break;
       FlashRules rules(*queues->state(), background_.wall());
       for (SegmentRecord& record : walk.segments) {
         const auto place = place_if_evictable(*queues->state(), rules, record);
@@ -208,7 +210,8 @@ Task<bool> Evictor::make_room_for(ShardId shard, SegmentId segment) {
   co_await update_order(shard, kSweepForPromotions);
   // Half, because segments differ in size, and else two would often leave for one.
   Victims victims = take_coldest(shard, record->length / 2 + 1, score);
-  co_return !victims.empty() && co_await evict(shard, std::move(victims));
+  if (victims.empty()) co_return false;
+  co_return co_await evict(shard, std::move(victims));
 }
 
 Task<Result<void>> Evictor::evict(ShardId shard, std::vector<StoredSegment> chosen) {

@@ -191,7 +191,8 @@ Task<void> Uploader::choose_required(const SegmentQueues* queues, SegmentQueue q
 Task<void> Uploader::choose_unused(const SegmentQueues* queues, VolumeId volume, Hlc granted_by,
                                    Round* round) {
   QueueWalk walk(*queues, queue_prefix(SegmentQueue::upload, volume.value));
-  for (std::size_t taken = 0; taken < kSegmentsPerRound && co_await walk.next();) {
+  for (std::size_t taken = 0; taken < kSegmentsPerRound;) {
+    if (!co_await walk.next()) break;
     FlashRules rules(*queues->state(), background_.wall());
     for (SegmentRecord& record : walk.segments) {
       if (record.granted > granted_by) co_return;
