@@ -111,14 +111,13 @@ def need_browser() -> None:
     if not (shutil.which("chromium") and shutil.which("npm")):
         raise Skip("install npm, and run tools/setup browser")
     must([f"{ROOT}/tools/check-web", "--install"], 300)
-    must(["esbuild", f"{ROOT}/web/tests/browser.ts", f"--outfile={ROOT}/build/web/browser.mjs"])
 
 
 def browse(web: Gateway, part: str, **more: object) -> None:
     """Runs a part of web/tests/browser.ts."""
     settings = {"port": web.port, "password": web.password, "state": web.state, "part": part, **more,
                 "chromium": shutil.which("chromium"), "screenshots": f"{ROOT}/build/web/screenshots"}
-    must(["node", f"{ROOT}/build/web/browser.mjs", json.dumps(settings)], 600)
+    must(["node", f"{ROOT}/web/tests/browser.ts", json.dumps(settings)], 600)
 
 
 @contextlib.contextmanager

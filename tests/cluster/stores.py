@@ -30,7 +30,8 @@ class Store:
             raise Skip("there is no s3rver: install npm, then run tools/setup")
 
     def command(self):
-        return [S3RVER, "--directory", os.path.join(self.work, "s3"), "--port", str(self.own_port), "--address", self.host,
+        return ["node", "--openssl-legacy-provider",  # s3rver encrypts the continuation tokens of listings with DES
+                S3RVER, "--directory", os.path.join(self.work, "s3"), "--port", str(self.own_port), "--address", self.host,
                 "--configure-bucket", "cold"]
 
     def start(self):

@@ -1,6 +1,6 @@
 // Writes the Grafana dashboards into the directory given as argument. `tools/check-web --write` runs it.
 import { mkdirSync, writeFileSync } from "node:fs";
-import { dashboard, graph, stat } from "./panels";
+import { dashboard, graph, stat } from "./panels.ts";
 
 const job = (name: string, more = "") => `claudefs_${name}{job="$job"${more}}`;
 const instance = (name: string) => job(name, ',instance=~"$instance"');
