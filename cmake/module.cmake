@@ -41,6 +41,7 @@ function(claudefs_module name)
     claudefs_units(units test_${id} ${tests})
     add_executable(test_${id} ${units})
     target_link_libraries(test_${id} PRIVATE cfs_${id} GTest::gtest GTest::gtest_main ${M_TEST_LIBS})
+    target_compile_options(test_${id} PRIVATE -Wno-dangling-else)  # GCC warns of `if (x) EXPECT_TRUE(y);`
     target_compile_definitions(test_${id} PRIVATE CLAUDEFS_GOLDEN_DIR="${CMAKE_SOURCE_DIR}/tests/golden")
     if(CLAUDEFS_SANITIZE MATCHES address AND CMAKE_CXX_COMPILER_ID STREQUAL Clang)
       # Most code of tests runs once. With calls in place of inline checks, it compiles faster.

@@ -1,7 +1,4 @@
 # How much each module is optimised, and why: docs/decisions/0108-build-time.md.
-if(NOT CMAKE_CXX_COMPILER_ID STREQUAL Clang)
-  return()
-endif()
 get_directory_property(targets BUILDSYSTEM_TARGETS)
 list(FILTER targets INCLUDE REGEX "^(cfs_|test_|claudefs$|claudefs-sim$)")
 list(FILTER targets EXCLUDE REGEX "^cfs_(wire|.*_fuzz)$")
@@ -18,15 +15,9 @@ function(claudefs_options_except regex)
   claudefs_options(".*" ${ARGN})
 endfunction()
 
-set(light_optimisation -O1)
-if(NOT CLAUDEFS_SANITIZE)
-  # Accessors are still inlined. Larger functions would be optimised again in each of their callers.
-  list(APPEND light_optimisation "SHELL:-mllvm -inline-threshold=25" "SHELL:-mllvm -inlinehint-threshold=50")
-endif()
-
 if(CLAUDEFS_SANITIZE OR CLAUDEFS_MUTANTS)
   set(long_tests "test_(base|runtime|sim|codec|store|raft)")  # these have long loops of their own
-  claudefs_options(${long_tests} ${light_optimisation})
+  claudefs_options(${long_tests} -Og)
   claudefs_options_except("${long_tests}|cfs_.*|claudefs.*" -O0)
 endif()
 
@@ -44,14 +35,11 @@ set(background "cfs_(migrate|node|site)")
 set(commands "cfs_(app|bootstrap|events|feed|search|trace)")
 set(administration "cfs_(manage|web)")
 if(CLAUDEFS_MUTANTS)
-  claudefs_options_except("${inner_loops}|test_.*" ${light_optimisation})
+  claudefs_options_except("${inner_loops}|${commands}|test_.*" -O1)
+  claudefs_options(${commands} -Og)
 elseif(NOT CLAUDEFS_PROFILE)  # a profile says itself what is worth inlining
-  claudefs_options("${commands}|${administration}" ${light_optimisation})
-  claudefs_options(${background} "SHELL:-mllvm -inline-threshold=50" "SHELL:-mllvm -inlinehint-threshold=150")
-  # A call counts as cold if under 45 % of its caller's runs reach it. Of a shared_ptr's destructor, only the test for
-  # null is inlined.
-  claudefs_options_except("${inner_loops}|${commands}|${administration}" "SHELL:-mllvm -cold-callsite-rel-freq=45"
-    "SHELL:-mllvm -force-attribute=_ZNSt16_Sp_counted_baseILN9__gnu_cxx12_Lock_policyE2EE10_M_releaseEv:noinline")
+  claudefs_options("${commands}|${administration}" -Og)
+  claudefs_options(${background} -O1)
 endif()
 if(NOT CLAUDEFS_UNITY)  # the preset `dev`
   return()
@@ -73,11 +61,6 @@ if(MOLD AND NOT CLAUDEFS_PROFILE)
   set_property(TARGET cfs_app PROPERTY INTERFACE_LINK_LIBRARIES_DIRECT ${below_manage} cfs_migrate cfs_trace)
 endif()
 
-# Only these catch exceptions, themselves or in CLI11, Beast or cpp-jwt. The others need no unwinding code.
-set(catching "(cfs|test)_(base|runtime|sim|http|web|search|libclaudefs|simtool|app)|test_access_fuse|claudefs.*")
-# A cold read unwinds the metadata operations, which these define: docs/decisions/0002-kv-on-the-reactor.md.
-set(operations "cfs_(meta|data|events|qos|node)")
-claudefs_options_except("${catching}|${operations}" -fignore-exceptions)
 if(NOT CLAUDEFS_MUTANTS)
   claudefs_options(".*" -DFMT_CONSTEVAL=)  # the gate's build checks the format strings
 endif()

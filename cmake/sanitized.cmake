@@ -27,9 +27,7 @@ endfunction()
 foreach(module ${CLAUDEFS_SANITIZED_MODULES})
   add_library(asan_${module} OBJECT EXCLUDE_FROM_ALL ${CMAKE_BINARY_DIR}/units/${module}.cpp)
   target_link_libraries(asan_${module} PRIVATE cfs_${module})
-  target_compile_options(asan_${module} PRIVATE ${light_optimisation} -g0 -fsanitize=address -DCLAUDEFS_SANITIZED=1
-    "$<FILTER:$<TARGET_PROPERTY:cfs_${module},COMPILE_OPTIONS>,INCLUDE,ignore-exceptions>"
-    "SHELL:-mllvm -fast-isel" "SHELL:-mllvm -no-stack-coloring")
+  target_compile_options(asan_${module} PRIVATE -Og -g0 -fsanitize=address -DCLAUDEFS_SANITIZED=1)
   add_library(asan_${module}_objects INTERFACE)
   target_link_libraries(asan_${module}_objects INTERFACE $<TARGET_OBJECTS:asan_${module}> cfs_${module})
 endforeach()

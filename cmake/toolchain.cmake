@@ -2,6 +2,7 @@
 set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 if(NOT CMAKE_BUILD_TYPE)
@@ -14,18 +15,19 @@ set(CLAUDEFS_SANITIZE "" CACHE STRING "Sanitizers: address,undefined or thread")
 add_compile_options(-Wall -Wextra -Wno-missing-field-initializers -fno-omit-frame-pointer)
 # The executable and the shared client library link the same objects. The library drops the functions of servers.
 add_compile_options(-fPIC -fno-semantic-interposition -ffunction-sections -fdata-sections)
-if(CMAKE_CXX_COMPILER_ID STREQUAL Clang)
-  # libstdc++ 12 offers std::expected to clang only when it claims full concepts support.
-  add_compile_options(-Wno-unused-lambda-capture -Wno-builtin-macro-redefined -D__cpp_concepts=202002L)
+# Reasons: docs/decisions/0152-compilers.md.
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 16)
+  # A chain of coroutines needs tail calls, or it fills the stack. GCC makes none below -O2 by itself.
+  add_compile_options(-foptimize-sibling-calls)
+  # With C++23's longer life of a range's temporaries, GCC crashes on `for (auto x : co_await f())`.
+  add_compile_options(-fno-range-for-ext-temps)
+  # It takes the files of a unity build for headers, and misjudges coroutine frames, list nodes and 128-byte SQEs.
+  add_compile_options(-Wno-subobject-linkage -Wno-maybe-uninitialized -Wno-dangling-pointer -Wno-array-bounds)
+elseif(CMAKE_CXX_COMPILER_ID STREQUAL Clang AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 22)
+  add_compile_options(-Wno-unused-lambda-capture)
 else()
-  if(CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
-    message(FATAL_ERROR "GCC 12 and older miscompile ClaudeFS's coroutines: use clang 19 (docs/install.md)")
-  endif()
-  add_compile_options(-Wno-subobject-linkage)  # it takes the files of a unity build for headers
-  if(CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 15)
-    # With C++23's longer life of a range's temporaries, g++ crashes on `for (auto x : co_await f())`.
-    add_compile_options(-fno-range-for-ext-temps)
-  endif()
+  message(FATAL_ERROR "ClaudeFS needs GCC 16 or clang 22, but ${CMAKE_CXX_COMPILER} is "
+    "${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}: see docs/install.md")
 endif()
 add_compile_definitions(CLAUDEFS_VERSION="${PROJECT_VERSION}")
 if(CLAUDEFS_SANITIZE)

@@ -23,7 +23,7 @@ endfunction()
 # claudefs_precompile(TARGET): with CLAUDEFS_PRECOMPILE, TARGET reads what nearly every file includes from one precompiled
 # header. A single changed file then compiles in two thirds of the time.
 option(CLAUDEFS_PRECOMPILE "Precompile common headers: for daily work, where single files are compiled again" OFF)
-if(CLAUDEFS_PRECOMPILE)
+if(CLAUDEFS_PRECOMPILE AND CMAKE_CXX_COMPILER_ID STREQUAL Clang)
   add_compile_options("SHELL:-Xclang -fno-pch-timestamp")  # the compiler cache compares content
 endif()
 function(claudefs_precompile target)

@@ -1,9 +1,9 @@
 # The CSI driver: docs/kubernetes.md. A project of its own, so that claudefs needs no gRPC. csi/build runs it.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 file(STRINGS ../CMakeLists.txt declaration REGEX "^project")
 string(REGEX MATCH "[0-9]+[.][0-9]+[.][0-9]+" version "${declaration}")
 project(claudefs-csi VERSION ${version} LANGUAGES CXX)
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 
@@ -17,7 +17,8 @@ file(GLOB sources CONFIGURE_DEPENDS *.cpp)
 add_executable(claudefs-csi ${sources} csi.pb.cc)
 set_source_files_properties(${sources} PROPERTIES UNITY_GROUP driver)
 set_target_properties(claudefs-csi PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
-target_compile_options(claudefs-csi PRIVATE -Wall -Wextra -Wno-missing-field-initializers -fstack-protector-strong)
+target_compile_options(claudefs-csi PRIVATE -Wall -Wextra -Wno-missing-field-initializers -fstack-protector-strong
+  -Wno-cpp)  # Abseil includes <ciso646>
 target_compile_definitions(claudefs-csi PRIVATE CSI_VERSION="${version}")
 target_include_directories(claudefs-csi SYSTEM PRIVATE ${CMAKE_BINARY_DIR})
 target_link_libraries(claudefs-csi PRIVATE -Wl,--as-needed PkgConfig::libraries)

@@ -1,7 +1,8 @@
 # The NIXL back end: docs/kv-cache.md. A project of its own, because it must match the user's NIXL and its compiler.
-cmake_minimum_required(VERSION 3.22)
+cmake_minimum_required(VERSION 4.4)
 project(claudefs_nixl LANGUAGES CXX)
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 20)  # as NIXL has
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 add_compile_options(-Wall -Wextra)
 
 set(NIXL_SOURCE_DIR "" CACHE PATH "The source tree of the NIXL release that will load the plugin")

@@ -75,7 +75,7 @@ GATE = [
         "tools/lint-scripts",
         "tools/check-docs",
         "git ls-files 'src/*.h' 'src/*.cpp' 'bench/*.cpp' 'csi/*.h' 'csi/*.cpp'"
-        " | xargs -P 2 -n 200 clang-format-19 --dry-run -Werror",
+        " | xargs -P 2 -n 200 clang-format-22 --dry-run -Werror",
     ], needs=["setup"]),
     Part("runner", "the tests of ./check and its tools", ["python3 -B -m unittest discover tests/tools"],
          needs=["setup"]),
@@ -109,8 +109,9 @@ GATE = [
     Part("sanitizers", "AddressSanitizer on the tests of the core modules, and on the corpora of the fuzz targets", [
         "tools/build sim $NINJA_FLAGS sanitized",
         replay_corpora("sim"),
-        f"ASAN_OPTIONS=malloc_context_size=4 {UNIT} sim asan_client asan_meta asan_net asan_runtime"
-        f" --exclude '{TIMED_TESTS}'",
+        # With a sanitizer GCC makes no tail calls, so each await that does not suspend takes stack.
+        f"ulimit -S -s 524288 && ASAN_OPTIONS=malloc_context_size=4 {UNIT} sim"
+        f" asan_client asan_meta asan_net asan_runtime --exclude '{TIMED_TESTS}'",
     ], needs=["build-tests"], background=True),
     Part("releases", "open what earlier releases stored, and upgrade from them", [
         '"$CLAUDEFS_RELEASES/opens" tests/keep-trash',
