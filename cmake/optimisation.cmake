@@ -40,6 +40,8 @@ if(CLAUDEFS_MUTANTS)
 elseif(NOT CLAUDEFS_PROFILE)  # a profile says itself what is worth inlining
   claudefs_options("${commands}|${administration}" -Og)
   claudefs_options(${background} -O1)
+  # GCC would put the addresses of all coroutines into one section, and the client library could not drop RocksDB.
+  claudefs_options(cfs_store -fno-tree-slp-vectorize)
 endif()
 if(NOT CLAUDEFS_UNITY)  # the preset `dev`
   return()
