@@ -81,18 +81,19 @@ Result<std::string> parse_token(std::string_view text);  // returns its secret
 
 // Must outlive its calls.
 struct Admin {
-  Task<std::string> make_token(std::string volume, std::string conduit) const;
-  Task<Paired> pair(PairRequest request) const;
-  Task<std::vector<PairStatus>> status() const;
+  Task<Result<std::string>> make_token(std::string volume, std::string conduit) const;
+  Task<Result<Paired>> pair(PairRequest request) const;
+  Task<Result<std::vector<PairStatus>>> status() const;
   // Empty names match all. Errors: not_found, with the pairs that exist.
-  Task<std::map<u64, Pair>> select(std::string volume, std::string peer) const;
+  Task<Result<std::map<u64, Pair>>> select(std::string volume, std::string peer) const;
   // The agent has taken the change over when these return.
-  Task<void> change(u64 link, std::function<void(Pair&)> edit) const;
-  Task<void> set_paused(u64 link, bool paused) const;
-  Task<void> promote(VolumeId volume) const;
-  Task<bool> unpair(u64 link) const;  // false: the other site could not be told
-  Task<Verified> verify(u64 link, bool with_content, std::function<void(const Verified&)> progress) const;
-  Task<Buffer> ask(AskSite request) const;
+  Task<Result<void>> change(u64 link, std::function<void(Pair&)> edit) const;
+  Task<Result<void>> set_paused(u64 link, bool paused) const;
+  Task<Result<void>> promote(VolumeId volume) const;
+  Task<Result<bool>> unpair(u64 link) const;  // false: the other site could not be told
+  Task<Result<Verified>> verify(u64 link, bool with_content,
+                                std::function<void(const Verified&)> progress) const;
+  Task<Result<Buffer>> ask(AskSite request) const;
 
   runtime::Env& env;
   cluster::Router& router;

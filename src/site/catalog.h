@@ -67,9 +67,9 @@ std::vector<std::string> node_addresses(const cluster::ClusterMap& map);  // som
 void learn_addresses(Pair& pair, const std::vector<std::string>& nodes);  // the operator's stays first
 std::string printable(std::string_view text);  // for what another site or a user has chosen
 
-Task<Catalog> load_catalog(cluster::Router* router);
+Task<Result<Catalog>> load_catalog(cluster::Router* router);
 // `change` runs again after a concurrent update.
-Task<void> update_catalog(cluster::Router* router, std::function<Result<void>(Catalog&)> change);
-Task<void> remove_pair(cluster::Router* router, u64 link);
+Task<Result<void>> update_catalog(cluster::Router* router, std::function<Result<void>(Catalog&)> change);
+Task<Result<void>> remove_pair(cluster::Router* router, u64 link);
 
 }  // namespace claudefs::site

@@ -12,8 +12,7 @@ namespace claudefs::site {
 using meta::FileType;
 using meta::Hlc;
 using meta::ObjectId;
-template <class T>
-using Task = runtime::Task<Result<T>>;
+using runtime::Task;
 
 inline constexpr ObjectId kRootObject{};
 

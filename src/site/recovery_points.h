@@ -75,6 +75,7 @@ struct RecoveryStatus {
 };
 
 // Those of a pair that are ready, oldest first.
-Task<std::vector<meta::Snapshot>> list_recovery_points(cluster::Router* router, VolumeId volume, u64 link);
+Task<Result<std::vector<meta::Snapshot>>> list_recovery_points(cluster::Router* router, VolumeId volume,
+                                                               u64 link);
 
 }  // namespace claudefs::site

@@ -12,15 +12,15 @@ using client::Caller;
 using client::FileSystem;
 using client::FileType;
 using client::Inode;
+using runtime::Task;
 using site::ConflictKind;
-using site::Task;
 
-Task<Inode> find_or_none(FileSystem* files, InodeId directory, std::string name) {
+Task<Result<Inode>> find_or_none(FileSystem* files, InodeId directory, std::string name) {
   const Result<Inode> found = co_await files->lookup(directory, std::move(name)).result();
   co_return !found && found.error().code == Errc::not_found ? Inode() : found;
 }
 
-Task<ConflictEntry> read_entry(FileSystem* files, InodeId directory, std::string id) {
+Task<Result<ConflictEntry>> read_entry(FileSystem* files, InodeId directory, std::string id) {
   const Inode info = co_await files->lookup(directory, id + site::kInfoSuffix);
   if (info.uid != 0) co_return fail(Errc::not_found);  // a user must not forge what root then resolves
   std::string description;
@@ -53,7 +53,7 @@ struct Resolver {
                         why, entry.id)};
   }
 
-  Task<Entry> locate(std::string path) const {
+  Task<Result<Entry>> locate(std::string path) const {
     const std::size_t slash = path.rfind('/');
     if (!path.starts_with('/')) co_return fail(by_hand("its path is unknown"));
     const Result<Inode> parent = co_await files.resolve(path.substr(0, slash)).result();
@@ -65,7 +65,7 @@ struct Resolver {
     co_return found;
   }
 
-  Task<void> remove(Entry at) const {
+  Task<Result<void>> remove(Entry at) const {
     auto step = at.inode.type == FileType::directory
                     ? files.remove_directory(at.directory, at.name, Caller())
                     : files.unlink(at.directory, at.name, Caller(), at.inode.id);
@@ -75,7 +75,7 @@ struct Resolver {
         : fail(by_hand("that would delete a directory with files"));
   }
 
-  Task<void> copy_content(Inode from, InodeId to) const {
+  Task<Result<void>> copy_content(Inode from, InodeId to) const {
     const client::HandleId source = (co_await files.open(from.id, client::OpenFlags())).handle;
     const client::HandleId target = (co_await files.open(to, client::OpenFlags(true, true))).handle;
     co_await files.copy_range(client::CopyRequest(source, 0, target, 0, from.size));
@@ -86,7 +86,7 @@ struct Resolver {
     co_return Result<void>();
   }
 
-  Task<Entry> copy(Inode from, Entry to) const {
+  Task<Result<Entry>> copy(Inode from, Entry to) const {
     to.inode = co_await files.make_node(
         client::NewNode(to.directory, to.name, from.type, 0, 0, from.rdev, from.target));
     if (from.type == FileType::regular) co_await copy_content(from, to.inode.id);
@@ -102,7 +102,7 @@ struct Resolver {
     co_return to;
   }
 
-  Task<void> move(Entry from, Entry to) const {
+  Task<Result<void>> move(Entry from, Entry to) const {
     const Result<void> moved = co_await files
                                    .rename(client::RenameRequest(from.directory, from.name, to.directory,
                                                                  to.name, meta::RenameMode::no_replace))
@@ -114,7 +114,7 @@ struct Resolver {
     co_return co_await remove(from).result();
   }
 
-  Task<void> take_attribute(InodeId inode) const {
+  Task<Result<void>> take_attribute(InodeId inode) const {
     const auto& [key, loser] = std::tie(entry.conflict.key, entry.conflict.loser);
     const std::string name = key.substr(1);
     if ((key == site::kOwner || key == site::kGroup || meta::is_acl_name(name)) && loser.site != own_site)
@@ -137,7 +137,7 @@ struct Resolver {
   }
 
   // The path may lead to an unrelated file by now.
-  Task<void> check_occupant(Inode inode) const {
+  Task<Result<void>> check_occupant(Inode inode) const {
     const meta::ReadInodeStates read{inode.volume, {{inode.id, inode.born}}};
     const auto states = co_await router.call(inode.id.shard(), read).result();
     if (!states)
@@ -147,7 +147,7 @@ struct Resolver {
     co_return fail(by_hand(entry.conflict.path + " is another file by now"));
   }
 
-  Task<void> take_loser(Entry there, Entry kept) const {
+  Task<Result<void>> take_loser(Entry there, Entry kept) const {
     const site::Conflict& conflict = entry.conflict;
     if (there.inode.type != FileType::none) co_await check_occupant(there.inode);
     if (conflict.kind == ConflictKind::content && there.inode.type == FileType::regular &&
@@ -173,7 +173,7 @@ struct Resolver {
     co_return fail(Errc::not_found, "the losing version is not here; wait for `claudefs site status --wait`");
   }
 
-  Task<std::string> run(Resolution how) const {
+  Task<Result<std::string>> run(Resolution how) const {
     const InodeId root = files.volume().root;
     const Entry kept{(co_await files.lookup(root, site::kConflictDirectory)).id, entry.id, entry.kept};
     const bool has_kept = kept.inode.type != FileType::none;
@@ -205,7 +205,7 @@ struct Resolver {
 }  // namespace
 }  // namespace conflict_admin
 
-site::Task<std::vector<ConflictEntry>> ConflictAdmin::list() const {
+runtime::Task<Result<std::vector<ConflictEntry>>> ConflictAdmin::list() const {
   std::vector<ConflictEntry> all;
   const meta::Inode directory =
       co_await conflict_admin::find_or_none(&files, files.volume().root, site::kConflictDirectory);
@@ -226,11 +226,11 @@ site::Task<std::vector<ConflictEntry>> ConflictAdmin::list() const {
   co_return all;
 }
 
-site::Task<std::string> ConflictAdmin::resolve(ConflictEntry entry, Resolution how) const {
+runtime::Task<Result<std::string>> ConflictAdmin::resolve(ConflictEntry entry, Resolution how) const {
   co_return co_await conflict_admin::Resolver(files, router, own_site, entry).run(how).result();
 }
 
-site::Task<std::string> ConflictAdmin::read_start(meta::Inode file, u64 bytes) const {
+runtime::Task<Result<std::string>> ConflictAdmin::read_start(meta::Inode file, u64 bytes) const {
   if (file.type != meta::FileType::regular) co_return file.target;
   const client::HandleId handle = (co_await files.open(file.id, client::OpenFlags())).handle;
   const Buffer data = Buffer::join((co_await files.read(handle, 0, bytes)).pieces);

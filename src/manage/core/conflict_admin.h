@@ -18,11 +18,11 @@ struct ConflictEntry {
 enum class Resolution : u8 { winner, loser, both };
 
 struct ConflictAdmin {  // must outlive its calls
-  site::Task<std::vector<ConflictEntry>> list() const;
+  runtime::Task<Result<std::vector<ConflictEntry>>> list() const;
 
   // What is discarded goes to the trash. Returns what was done.
-  site::Task<std::string> resolve(ConflictEntry entry, Resolution how) const;
-  site::Task<std::string> read_start(meta::Inode file, u64 bytes) const;
+  runtime::Task<Result<std::string>> resolve(ConflictEntry entry, Resolution how) const;
+  runtime::Task<Result<std::string>> read_start(meta::Inode file, u64 bytes) const;
 
   client::FileSystem& files;
   cluster::Router& router;

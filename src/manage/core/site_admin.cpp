@@ -27,7 +27,7 @@ Result<void> check_bandwidth(u64 bandwidth) {
               fmt::format("a bandwidth limit is at least {} KiB a second", site::kMinBandwidth >> 10));
 }
 
-site::Task<std::string> find_newest_point(site::Admin admin, u64 link, site::Pair pair) {
+runtime::Task<Result<std::string>> find_newest_point(site::Admin admin, u64 link, site::Pair pair) {
   const std::vector<meta::Snapshot> points =
       co_await site::list_recovery_points(&admin.router, pair.volume, link);
   if (!points.empty()) co_return points.back().name;
@@ -38,7 +38,7 @@ site::Task<std::string> find_newest_point(site::Admin admin, u64 link, site::Pai
 
 }  // namespace
 
-site::Task<std::vector<site::PairStatus>> pair_statuses(site::Admin admin, PairFilter filter) {
+runtime::Task<Result<std::vector<site::PairStatus>>> pair_statuses(site::Admin admin, PairFilter filter) {
   std::vector<site::PairStatus> pairs = co_await admin.status();
   std::erase_if(pairs, [&](const site::PairStatus& pair) {
     return (!filter.volume.empty() && pair.volume != filter.volume) ||
@@ -47,20 +47,21 @@ site::Task<std::vector<site::PairStatus>> pair_statuses(site::Admin admin, PairF
   co_return pairs;
 }
 
-site::Task<std::pair<u64, site::Pair>> select_pair(site::Admin admin, PairFilter filter) {
+runtime::Task<Result<std::pair<u64, site::Pair>>> select_pair(site::Admin admin, PairFilter filter) {
   const std::map<u64, site::Pair> pairs = co_await admin.select(filter.volume, filter.peer);
   if (pairs.size() == 1) co_return *pairs.begin();
   co_return fail(Errc::invalid_argument,
                  "there are several pairs; choose one from `claudefs site status` with --volume and --site");
 }
 
-site::Task<std::string> create_site_token(site::Admin admin, std::string volume, std::string conduit) {
+runtime::Task<Result<std::string>> create_site_token(site::Admin admin, std::string volume,
+                                                     std::string conduit) {
   if (!conduit.empty()) co_await cluster::check_node_address(conduit);
   co_return co_await when_sites_ready(admin,
                                       std::bind_front(&site::Admin::make_token, &admin, volume, conduit));
 }
 
-site::Task<site::Paired> pair_volume(site::Admin admin, site::PairRequest request) {
+runtime::Task<Result<site::Paired>> pair_volume(site::Admin admin, site::PairRequest request) {
   co_await cluster::check_node_address(request.address);
   co_await check_bandwidth(request.bandwidth);
   const site::Paired paired =
@@ -76,7 +77,7 @@ site::Task<site::Paired> pair_volume(site::Admin admin, site::PairRequest reques
   co_return paired;
 }
 
-site::Task<void> change_pair(site::Admin admin, PairFilter filter, PairChange change) {
+runtime::Task<Result<void>> change_pair(site::Admin admin, PairFilter filter, PairChange change) {
   const auto [link, before] = co_await select_pair(admin, filter);
   if (change.address) co_await cluster::check_node_address(*change.address);
   if (change.address && before.addresses.empty())
@@ -92,7 +93,8 @@ site::Task<void> change_pair(site::Admin admin, PairFilter filter, PairChange ch
   co_return co_await admin.change(link, edit).result();
 }
 
-site::Task<std::string> promote_for_recovery(site::Admin admin, PairFilter filter, CheckPoint check) {
+runtime::Task<Result<std::string>> promote_for_recovery(site::Admin admin, PairFilter filter,
+                                                        CheckPoint check) {
   const auto [link, pair] = co_await select_pair(admin, filter);
   co_await find_newest_point(admin, link, pair);
   // The pause comes before the check, because it keeps the point and the volume as they are.
@@ -112,7 +114,7 @@ site::Task<std::string> promote_for_recovery(site::Admin admin, PairFilter filte
   co_return pair.volume_name + "@" + co_await find_newest_point(admin, link, pair);
 }
 
-site::Task<Unpaired> unpair_volume(site::Admin admin, PairFilter filter, bool dry_run) {
+runtime::Task<Result<Unpaired>> unpair_volume(site::Admin admin, PairFilter filter, bool dry_run) {
   const auto [link, pair] = co_await select_pair(admin, filter);
   Unpaired done{{pair.volume_name, pair.peer_name}};
   done.was_in_sync =
@@ -125,8 +127,8 @@ site::Task<Unpaired> unpair_volume(site::Admin admin, PairFilter filter, bool dr
 }
 
 // Two polls must agree, because the two sites are not asked at the same moment.
-site::Task<bool> wait_for_sync(site::Admin admin, PairFilter filter, unsigned timeout_seconds,
-                               SiteProgress progress) {
+runtime::Task<Result<bool>> wait_for_sync(site::Admin admin, PairFilter filter, unsigned timeout_seconds,
+                                          SiteProgress progress) {
   const runtime::Instant began = admin.env.now();
   u64 max_pending = 0;
   int quiet = 0;
@@ -147,16 +149,16 @@ site::Task<bool> wait_for_sync(site::Admin admin, PairFilter filter, unsigned ti
   co_return false;
 }
 
-site::Task<bool> wait_before_verify(site::Admin admin, PairFilter filter, unsigned timeout_seconds,
-                                    SiteProgress progress) {
+runtime::Task<Result<bool>> wait_before_verify(site::Admin admin, PairFilter filter, unsigned timeout_seconds,
+                                               SiteProgress progress) {
   for (const site::PairStatus& pair : co_await pair_statuses(admin, filter))
     if (pair.state.starts_with("paused")) co_return false;
   co_return co_await wait_for_sync(admin, filter, timeout_seconds == 0 ? kVerifyWaitSeconds : timeout_seconds,
                                    progress);
 }
 
-site::Task<site::Verified> verify_pair(site::Admin admin, u64 link, VolumeId volume, bool with_content,
-                                       SiteProgress progress) {
+runtime::Task<Result<site::Verified>> verify_pair(site::Admin admin, u64 link, VolumeId volume,
+                                                  bool with_content, SiteProgress progress) {
   meta::QuotaState usage{{meta::QuotaKind::volume, volume}};
   usage.with_use = true;
   const ShardId home = meta::home_of(usage.subject, admin.router.shard_count());

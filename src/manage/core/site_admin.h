@@ -23,28 +23,30 @@ struct Unpaired {
 
 using SiteProgress = std::function<void(const std::string& what, u64 done, u64 total)>;
 
-site::Task<std::vector<site::PairStatus>> pair_statuses(site::Admin admin, PairFilter filter);
+runtime::Task<Result<std::vector<site::PairStatus>>> pair_statuses(site::Admin admin, PairFilter filter);
 // Errors: not_found; invalid_argument, if several match.
-site::Task<std::pair<u64, site::Pair>> select_pair(site::Admin admin, PairFilter filter);
+runtime::Task<Result<std::pair<u64, site::Pair>>> select_pair(site::Admin admin, PairFilter filter);
 
-site::Task<std::string> create_site_token(site::Admin admin, std::string volume, std::string conduit);
+runtime::Task<Result<std::string>> create_site_token(site::Admin admin, std::string volume,
+                                                     std::string conduit);
 // Waits some seconds for the sites to connect.
-site::Task<site::Paired> pair_volume(site::Admin admin, site::PairRequest request);
-site::Task<void> change_pair(site::Admin admin, PairFilter filter, PairChange change);
+runtime::Task<Result<site::Paired>> pair_volume(site::Admin admin, site::PairRequest request);
+runtime::Task<Result<void>> change_pair(site::Admin admin, PairFilter filter, PairChange change);
 // Pauses the pair, so that no later change mixes with the point, and makes the volume writable. Returns the
 // newest recovery point, as VOLUME@NAME, for the caller to restore. If there is none, or `check` refuses it,
 // the pair goes on as before.
-using CheckPoint = std::function<site::Task<void>(std::string volume, std::string snapshot)>;
-site::Task<std::string> promote_for_recovery(site::Admin admin, PairFilter filter, CheckPoint check);
-site::Task<Unpaired> unpair_volume(site::Admin admin, PairFilter filter, bool dry_run);
+using CheckPoint = std::function<runtime::Task<Result<void>>(std::string volume, std::string snapshot)>;
+runtime::Task<Result<std::string>> promote_for_recovery(site::Admin admin, PairFilter filter,
+                                                        CheckPoint check);
+runtime::Task<Result<Unpaired>> unpair_volume(site::Admin admin, PairFilter filter, bool dry_run);
 
 // False after the timeout; 0: no limit.
-site::Task<bool> wait_for_sync(site::Admin admin, PairFilter filter, unsigned timeout_seconds,
-                               SiteProgress progress);
+runtime::Task<Result<bool>> wait_for_sync(site::Admin admin, PairFilter filter, unsigned timeout_seconds,
+                                          SiteProgress progress);
 // The same, but it does not wait for a paused pair, and 0 is a default timeout.
-site::Task<bool> wait_before_verify(site::Admin admin, PairFilter filter, unsigned timeout_seconds,
-                                    SiteProgress progress);
-site::Task<site::Verified> verify_pair(site::Admin admin, u64 link, VolumeId volume, bool with_content,
-                                       SiteProgress progress);
+runtime::Task<Result<bool>> wait_before_verify(site::Admin admin, PairFilter filter, unsigned timeout_seconds,
+                                               SiteProgress progress);
+runtime::Task<Result<site::Verified>> verify_pair(site::Admin admin, u64 link, VolumeId volume,
+                                                  bool with_content, SiteProgress progress);
 
 }  // namespace claudefs::manage

@@ -40,7 +40,7 @@ std::string indented(std::string_view preview) {
 }
 
 struct ConflictCommand {
-  site::Task<void> show(ConflictAdmin admin, ConflictEntry entry, json* item) {
+  runtime::Task<Result<void>> show(ConflictAdmin admin, ConflictEntry entry, json* item) {
     const meta::Inode present =
         (co_await admin.files.resolve(entry.conflict.path).result()).value_or(meta::Inode());
     text +=
@@ -59,7 +59,7 @@ struct ConflictCommand {
     co_return Result<void>();
   }
 
-  site::Task<std::string> resolve(ConflictAdmin admin, ConflictEntry entry) const {
+  runtime::Task<Result<std::string>> resolve(ConflictAdmin admin, ConflictEntry entry) const {
     const bool loser = flags.side == "loser" || flags.side == entry.conflict.loser.site;
     if (!loser && flags.side != "winner" && flags.side != entry.conflict.winner.site)
       co_return fail(Errc::invalid_argument, "choose winner, loser, or the name of one of their sites");
@@ -71,7 +71,7 @@ struct ConflictCommand {
   }
 
   // A path may have a conflict in several volumes, so all are searched before one is changed.
-  site::Task<void> search(ConflictAdmin admin) {
+  runtime::Task<Result<void>> search(ConflictAdmin admin) {
     const client::FileSystem& files = admin.files;
     const bool is_all = verb == Verb::list || flags.name == "all";
     for (ConflictEntry& entry : co_await admin.list())
@@ -83,7 +83,7 @@ struct ConflictCommand {
                    "several conflicts match; give an id from `claudefs conflict list`, and --volume");
   }
 
-  site::Task<void> act(ConflictAdmin admin) {
+  runtime::Task<Result<void>> act(ConflictAdmin admin) {
     const client::FileSystem& files = admin.files;
     for (const ConflictEntry& entry : found.at(files.volume().name)) {
       json& item = items.emplace_back(conflict_json(files.volume().name, entry));
@@ -98,8 +98,8 @@ struct ConflictCommand {
     co_return Result<void>();
   }
 
-  using Work = site::Task<void> (ConflictCommand::*)(ConflictAdmin);
-  site::Task<void> with_router(Work work, runtime::Env& env, client::FileSystem& files) {
+  using Work = runtime::Task<Result<void>> (ConflictCommand::*)(ConflictAdmin);
+  runtime::Task<Result<void>> with_router(Work work, runtime::Env& env, client::FileSystem& files) {
     const ClusterClient cluster = connect_cluster(env, spec, {}, std::chrono::seconds(60));
     const ConflictAdmin admin{files, *cluster.router, site::site_name({spec.name, spec.id})};
     const Result<void> done = co_await (this->*work)(admin).result();

@@ -135,7 +135,7 @@ Reply set_pair(Context* context, Call call) {
   co_return co_await report_pairs(context, std::move(call));
 }
 
-site::Task<void> check_point(Context* context, std::string volume, std::string snapshot) {
+runtime::Task<Result<void>> check_point(Context* context, std::string volume, std::string snapshot) {
   Call call;
   call.body["name"] = std::move(snapshot);
   co_await in_session(context, std::move(volume), check_snapshot_restore, std::move(call));

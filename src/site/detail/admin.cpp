@@ -6,7 +6,7 @@
 
 namespace claudefs::site {
 
-Task<std::vector<PairStatus>> Admin::status() const {
+Task<Result<std::vector<PairStatus>>> Admin::status() const {
   Result<GetSiteStatus::Reply> reply = co_await router.call(ShardId{0}, GetSiteStatus()).result();
   if (!reply && reply.error().code == Errc::unsupported)
     co_return std::vector<PairStatus>();  // an older release
@@ -20,7 +20,7 @@ Task<std::vector<PairStatus>> Admin::status() const {
   co_return std::move(all.pairs);
 }
 
-Task<std::map<u64, Pair>> Admin::select(std::string volume, std::string peer) const {
+Task<Result<std::map<u64, Pair>>> Admin::select(std::string volume, std::string peer) const {
   std::map<u64, Pair> found;
   std::string all;
   for (const auto& [link, pair] : (co_await load_catalog(&router)).pairs) {
@@ -33,7 +33,7 @@ Task<std::map<u64, Pair>> Admin::select(std::string volume, std::string peer) co
                                               : "there is no such pair; this site has " + all);
 }
 
-Task<void> Admin::change(u64 link, std::function<void(Pair&)> edit) const {
+Task<Result<void>> Admin::change(u64 link, std::function<void(Pair&)> edit) const {
   const auto update = [&](Catalog& catalog) -> Result<void> {
     if (!catalog.pairs.contains(link)) return fail(Errc::not_found, "the pair was removed meanwhile");
     edit(catalog.pairs.at(link));
@@ -44,14 +44,14 @@ Task<void> Admin::change(u64 link, std::function<void(Pair&)> edit) const {
   co_return Result<void>();
 }
 
-Task<void> Admin::set_paused(u64 link, bool paused) const {
+Task<Result<void>> Admin::set_paused(u64 link, bool paused) const {
   return change(link, [paused](Pair& pair) {
     pair.paused = paused;
     if (!paused) pair.birth = 0;
   });
 }
 
-Task<void> Admin::promote(VolumeId volume) const {
+Task<Result<void>> Admin::promote(VolumeId volume) const {
   std::string name;
   const auto update = [&](Catalog& catalog) -> Result<void> {
     if (!catalog.is_paired(volume)) return fail(Errc::not_found, "the pair was removed meanwhile");
@@ -74,12 +74,12 @@ Task<void> Admin::promote(VolumeId volume) const {
   co_return Result<void>();
 }
 
-Task<Buffer> Admin::ask(AskSite request) const {
+Task<Result<Buffer>> Admin::ask(AskSite request) const {
   // With a number, a retry joins the request that is under way.
   return router.call_raw(ShardId{0}, AskSite::kKind, {{}, env.random().next() | 1}, wire::encode(request));
 }
 
-Task<bool> Admin::unpair(u64 link) const {
+Task<Result<bool>> Admin::unpair(u64 link) const {
   const bool told =
       (co_await ask(AskSite(link, true, Unpair::kMethod, wire::encode(Unpair()))).result()).has_value();
   VolumeId volume = (co_await load_catalog(&router)).pairs[link].volume;

@@ -9,7 +9,7 @@ namespace {
 // A site that is restored from an older backup brings deleted files back.
 constexpr u64 kTombstoneMs = u64{30} * 24 * 3600 * 1000;
 
-runtime::Task<void> note_failure(Task<void> task, Replica* replica) {
+Task<void> note_failure(Task<Result<void>> task, Replica* replica) {
   if (const Result<void> done = co_await std::move(task); !done) replica->failure = done.error();
 }
 
@@ -29,7 +29,7 @@ bool Agent::configure(const PairedVolume& settings, std::map<u64, Pair> pairs) {
 }
 
 // Also retires the images of pairs that have ended. Their points stay.
-Task<void> Agent::remove_old_snapshots() {
+Task<Result<void>> Agent::remove_old_snapshots() {
   const auto is_needed = [&](const meta::Snapshot& snapshot) {
     if (!snapshot.name.starts_with(meta::kPointSourcePrefix))
       return !snapshot.name.starts_with(kSnapshotPrefix);
@@ -51,7 +51,7 @@ Task<void> Agent::remove_old_snapshots() {
   co_return Result<void>();
 }
 
-Task<void> Agent::drop() {
+Task<Result<void>> Agent::drop() {
   const Result<void> opened = co_await replica_.open().result();
   if (!opened && opened.error().code != Errc::not_found) co_return opened;
   // A new leader may have shown an older catalog.
@@ -67,7 +67,7 @@ Task<void> Agent::drop() {
 }
 
 // Follows the queue a month behind, so it looks at each entry once.
-Task<bool> Agent::expire_tombstones(ShardId shard) {
+Task<Result<bool>> Agent::expire_tombstones(ShardId shard) {
   const std::set<ObjectId> position{{4, shard.value}};
   auto last =
       parse_value<meta::QueueEntry>((co_await replica_.query<meta::ReadRecords>(position)).begin()->second);
@@ -98,7 +98,7 @@ Task<bool> Agent::expire_tombstones(ShardId shard) {
   co_return true;
 }
 
-Task<void> Agent::run() {
+Task<Result<void>> Agent::run() {
   co_await replica_.open();
   co_await replica_.in_all_shards(meta::StartReplica::kKind,
                                   wire::encode(meta::StartReplica(replica_.settings.read_only)));

@@ -16,11 +16,11 @@ class Agent {
   u64 conflicts() const { return replica_.conflicts; }
 
  private:
-  Task<void> run();
-  Task<void> drop();
-  Task<void> remove_old_snapshots();
+  Task<Result<void>> run();
+  Task<Result<void>> drop();
+  Task<Result<void>> remove_old_snapshots();
 
-  Task<bool> expire_tombstones(ShardId shard);  // true: there may be more
+  Task<Result<bool>> expire_tombstones(ShardId shard);  // true: there may be more
 
   Replica replica_;
   std::map<u64, Pair> pairs_;

@@ -32,7 +32,7 @@ class Applier {
             .push_back(id);
   }
 
-  Task<Failures> run() {
+  Task<Result<Failures>> run() {
     co_await choose_directory_ids();
     co_await write_inodes(new_files_);
     co_await store_intents();
@@ -71,12 +71,12 @@ class Applier {
     std::vector<Result<meta::Inode>> results;
   };
 
-  Task<void> send(Command command, Commands* of) {
+  Task<Result<void>> send(Command command, Commands* of) {
     auto turn = co_await commands_.acquire();
     const auto reply = co_await replica_.command(command.shard, command.op).result();
     turn.release();
     if (replica_.failure) co_return fail(*replica_.failure);
-    std::vector<Task<void>> singles;
+    std::vector<Task<Result<void>>> singles;
     for (std::size_t i = 0; i < command.indexes.size(); ++i) {
       const std::size_t index = command.indexes[i];
       if (reply)
@@ -89,8 +89,8 @@ class Applier {
     co_return co_await run_all(&replica_.env, std::move(singles)).result();
   }
 
-  Task<void> send_all(Commands* commands) {
-    std::vector<Task<void>> calls;
+  Task<Result<void>> send_all(Commands* commands) {
+    std::vector<Task<Result<void>>> calls;
     for (Command& command : commands->all) calls.push_back(send(std::move(command), commands));
     return run_all(&replica_.env, std::move(calls));
   }
@@ -114,7 +114,7 @@ class Applier {
   }
 
   // Their records must name them before they exist.
-  Task<void> choose_directory_ids() {
+  Task<Result<void>> choose_directory_ids() {
     std::set<meta::LocalId> chosen;
     for (bool more = true; std::exchange(more, false);)
       for (const ObjectId id : new_directories_) {
@@ -183,7 +183,7 @@ class Applier {
   }
 
   // Its fragments must follow, which takes a transaction for each change.
-  Task<meta::Inode> write_split_directory(meta::InodeWrite write) {
+  Task<Result<meta::Inode>> write_split_directory(meta::InodeWrite write) {
     const InodeId inode = write.attributes.inode = write.inode.id;
     for (const auto& [name, value] : write.xattrs) {
       auto step = value
@@ -196,7 +196,7 @@ class Applier {
     co_return write.inode;
   }
 
-  Task<void> write_inodes(std::vector<ObjectId> ids) {
+  Task<Result<void>> write_inodes(std::vector<ObjectId> ids) {
     Commands commands;
     std::vector<ObjectId> sent;
     for (const ObjectId id : ids) {
@@ -217,7 +217,7 @@ class Applier {
     co_return Result<void>();
   }
 
-  Task<void> store_intents() {
+  Task<Result<void>> store_intents() {
     std::map<ShardId, meta::StoreRecords> changes;
     for (const auto& [id, target] : targets_) {
       if (failures_.contains(id)) continue;
@@ -246,7 +246,7 @@ class Applier {
 
   // S3 supersedes a retained version by moving it into the history. As a gateway does, this lets its names
   // change while one is left.
-  Task<void> allow_superseding() {
+  Task<Result<void>> allow_superseding() {
     const auto find = [this](ObjectId id) -> const Object& {
       static const Object kUnknown;
       if (targets_.contains(id)) return targets_.at(id).object;
@@ -282,7 +282,7 @@ class Applier {
     return order;
   }
 
-  Task<meta::NameChange> change_of(MoveOrder::Step step) {
+  Task<Result<meta::NameChange>> change_of(MoveOrder::Step step) {
     meta::NameChange change{inodes_.at(step.id)};
     if (step.from) change.from = co_await view_.locate(inodes_.at(step.from->parent), step.from->name);
     if (step.to) change.to = co_await view_.locate(inodes_.at(step.to->parent), step.to->name);
@@ -290,7 +290,7 @@ class Applier {
     co_return change;
   }
 
-  Task<void> change_names() {
+  Task<Result<void>> change_names() {
     MoveOrder order = order_moves();
     std::size_t max_chain = kMaxNamesPerCommand;
     for (std::vector<MoveOrder::Step> steps; !(steps = order.next(max_chain)).empty();) {
@@ -332,7 +332,7 @@ bool is_refusal(const Error& why) {
   return std::ranges::count(kRaces, why.code) == 0;
 }
 
-Task<Failures> apply_targets(Replica* replica, View* view, std::map<ObjectId, Target> targets) {
+Task<Result<Failures>> apply_targets(Replica* replica, View* view, std::map<ObjectId, Target> targets) {
   co_return co_await Applier(*replica, *view, std::move(targets)).run().result();
 }
 

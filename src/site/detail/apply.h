@@ -17,6 +17,6 @@ using Failures = std::map<ObjectId, Error>;
 bool is_refusal(const Error& why);
 
 // Afterwards the view is out of date.
-Task<Failures> apply_targets(Replica* replica, View* view, std::map<ObjectId, Target> targets);
+Task<Result<Failures>> apply_targets(Replica* replica, View* view, std::map<ObjectId, Target> targets);
 
 }  // namespace claudefs::site

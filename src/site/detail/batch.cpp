@@ -158,7 +158,7 @@ std::set<Place> Batch::places_met_by(ObjectId id) const {
 
 // Reads what the merged objects meet here: parents, occupants of their names, children of deleted
 // directories.
-Task<bool> Batch::explore(View* view, Explored* explored) {
+Task<Result<bool>> Batch::explore(View* view, Explored* explored) {
   const std::size_t before = view->nodes.size() + view->unstable.size();
   std::set<ObjectId> ids;
   std::set<Place> places;
@@ -305,7 +305,7 @@ bool Batch::harms_open_file(ObjectId id) const {
 
 // Defers the changes of files that are in use here. Returns true if it has defended one, which outdates the
 // view.
-Task<bool> Batch::protect_open_files(const View* view, std::set<ObjectId>* checked) {
+Task<Result<bool>> Batch::protect_open_files(const View* view, std::set<ObjectId>* checked) {
   std::set<meta::LocalId> files;
   for (const ObjectId id : changed_)
     if (view->find_linked(id) != nullptr && harms_open_file(id) && checked->insert(id).second)
@@ -356,7 +356,7 @@ u64 Batch::growth_of(ObjectId id, const View& view) const {
 }
 
 // A file and its successor may not fit into a quota together. Returns true if a predecessor is to go first.
-Task<bool> Batch::make_room(const View* view, Failures* failures) {
+Task<Result<bool>> Batch::make_room(const View* view, Failures* failures) {
   std::vector<ObjectId> leaving;
   for (auto& [id, why] : *failures) {
     const View::Node* const old = why.code == Errc::quota_exceeded && view->find_linked(id) == nullptr
@@ -405,7 +405,7 @@ Result<Draft> Batch::draft_of(ObjectId id, const View& view) {
 }
 
 // The other site may have lost what it once had, if it was restored from a backup.
-Task<void> Batch::return_newer(const View* view) {
+Task<Result<void>> Batch::return_newer(const View* view) {
   std::map<ShardId, meta::StoreRecords> changes;
   for (const auto& [id, theirs] : remote_) {
     const auto node = view->nodes.find(id);
@@ -422,7 +422,7 @@ bool Batch::is_kept_version(ObjectId id) const {
          (merged_.losers.contains(id) && !places.empty() && places.begin()->parent != kRootObject);
 }
 
-Task<Batch::Next> Batch::apply(View* view, std::map<ObjectId, Draft> drafts) {
+Task<Result<Batch::Next>> Batch::apply(View* view, std::map<ObjectId, Draft> drafts) {
   // A losing version is safe before anything replaces it.
   const auto is_first = [&](ObjectId id) { return merged_.first.contains(id); };
   const bool lists = std::ranges::any_of(changed_, is_first);
@@ -476,7 +476,7 @@ Task<Batch::Next> Batch::apply(View* view, std::map<ObjectId, Draft> drafts) {
   co_return deferred.size() != before ? Result<Next>(Next::again) : fail(why);
 }
 
-Task<Batch::Next> Batch::step() {
+Task<Result<Batch::Next>> Batch::step() {
   const auto alone = co_await replica_.mutex.lock();
   View view(replica_);
   Explored explored;
@@ -521,7 +521,7 @@ Task<Batch::Next> Batch::step() {
 
 // The rest of a chain is somewhere in the queues. Each step goes over the whole batch, so it grows
 // geometrically, which keeps the time linear in the length of the chain.
-Task<bool> Batch::extend() {
+Task<Result<bool>> Batch::extend() {
   const std::size_t before = offers.size();
   const int fruitless = fruitless_;
   while (offers.size() < std::min(kExtensionFactor * before, kMaxExtendedBatch)) {
@@ -540,7 +540,7 @@ Task<bool> Batch::extend() {
   co_return true;
 }
 
-Task<void> Batch::run(bool urgent) {
+Task<Result<void>> Batch::run(bool urgent) {
   urgent_ = urgent;
   while (!offers.empty()) {
     const Next next = co_await step();

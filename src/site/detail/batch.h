@@ -9,8 +9,9 @@ namespace claudefs::site {
 
 class Batch {
  public:
-  using Fetch = std::function<Task<Pull::Reply>(Pull)>;
-  using NextPage = std::function<Task<std::optional<Pull::Reply>>()>;  // of the queues; nothing at their end
+  using Fetch = std::function<Task<Result<Pull::Reply>>(Pull)>;
+  using NextPage =
+      std::function<Task<Result<std::optional<Pull::Reply>>>()>;  // of the queues; nothing at their end
   // `source` as in Record.
   Batch(Replica& replica, Transfers& transfers, Fetch fetch, NextPage next_page, u64 source)
       : replica_(replica),
@@ -21,7 +22,7 @@ class Batch {
 
   void add(Pull::Reply reply);
   // `urgent`: a file is replaced again and again, so an empty successor does not wait to be written.
-  Task<void> run(bool urgent);
+  Task<Result<void>> run(bool urgent);
   std::string path_of(ObjectId id) const;
 
   std::map<ObjectId, Offer> offers;
@@ -36,13 +37,13 @@ class Batch {
     std::set<ObjectId> ids, directories;
     std::set<Place> places;
   };
-  Task<Next> step();
-  Task<bool> extend();
+  Task<Result<Next>> step();
+  Task<Result<bool>> extend();
   std::set<ObjectId> find_superseded();
   void choose_version(ObjectId id, const View& view, bool is_superseded);
   void merge_view(const View& view);
   std::set<Place> places_met_by(ObjectId id) const;
-  Task<bool> explore(View* view, Explored* explored);
+  Task<Result<bool>> explore(View* view, Explored* explored);
   bool plan_fetch();
   bool defer_dependents();
   void defer_arrivals();
@@ -50,15 +51,15 @@ class Batch {
   bool needs_content(ObjectId id) const;
   Result<void> check_allowed(ObjectId id, const View& view) const;
   bool harms_open_file(ObjectId id) const;
-  Task<bool> protect_open_files(const View* view, std::set<ObjectId>* checked);
+  Task<Result<bool>> protect_open_files(const View* view, std::set<ObjectId>* checked);
   Payer payer_of(ObjectId id, const View& view) const;
   const View::Node* predecessor_of(ObjectId id, const View& view) const;
   u64 growth_of(ObjectId id, const View& view) const;
-  Task<bool> make_room(const View* view, Failures* failures);
+  Task<Result<bool>> make_room(const View* view, Failures* failures);
   Result<Draft> draft_of(ObjectId id, const View& view);
   bool is_kept_version(ObjectId id) const;
-  Task<Next> apply(View* view, std::map<ObjectId, Draft> drafts);
-  Task<void> return_newer(const View* view);
+  Task<Result<Next>> apply(View* view, std::map<ObjectId, Draft> drafts);
+  Task<Result<void>> return_newer(const View* view);
 
   Replica& replica_;
   Transfers& transfers_;

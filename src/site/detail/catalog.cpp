@@ -44,7 +44,7 @@ std::string printable(std::string_view text) {
   return out;
 }
 
-Task<void> remove_pair(cluster::Router* router, u64 link) {
+Task<Result<void>> remove_pair(cluster::Router* router, u64 link) {
   return update_catalog(router, [link](Catalog& catalog) {
     catalog.pairs.erase(link);
     return Result<void>();
@@ -59,11 +59,11 @@ Result<Catalog> decode_catalog(std::string_view row) {
   return catalog;
 }
 
-Task<Catalog> load_catalog(cluster::Router* router) {
+Task<Result<Catalog>> load_catalog(cluster::Router* router) {
   co_return decode_catalog((co_await router->call(ShardId{0}, meta::GetSiteCatalog())).value);
 }
 
-Task<void> update_catalog(cluster::Router* router, std::function<Result<void>(Catalog&)> change) {
+Task<Result<void>> update_catalog(cluster::Router* router, std::function<Result<void>(Catalog&)> change) {
   for (;;) {
     const meta::SetSiteCatalog row = co_await router->call(ShardId{0}, meta::GetSiteCatalog());
     Catalog catalog = co_await decode_catalog(row.value);

@@ -25,7 +25,7 @@ std::vector<meta::ContentDelta> split_delta(meta::ContentDelta delta) {
   return parts;
 }
 
-Task<void> Draft::copy(Replica* replica, meta::Inode source) {
+Task<Result<void>> Draft::copy(Replica* replica, meta::Inode source) {
   if (source.id != InodeId{}) shard = source.id.shard();
   if (base.id == InodeId{}) {
     const meta::WriteInodes create{{{.inode = {.type = FileType::regular, .volume = replica->volume.id}}}};
@@ -41,7 +41,7 @@ Task<void> Draft::copy(Replica* replica, meta::Inode source) {
   co_return Result<void>();
 }
 
-Task<void> Draft::add(Replica* replica, meta::ContentDelta more) {
+Task<Result<void>> Draft::add(Replica* replica, meta::ContentDelta more) {
   std::ranges::move(more.holes, std::back_inserter(delta.holes));
   std::ranges::move(more.extents, std::back_inserter(delta.extents));
   delta.valid_until = std::min(delta.valid_until, more.valid_until);
@@ -58,7 +58,7 @@ Task<void> Draft::add(Replica* replica, meta::ContentDelta more) {
   co_return Result<void>();
 }
 
-Task<void> Draft::abandon(Replica* replica) const {
+Task<Result<void>> Draft::abandon(Replica* replica) const {
   const meta::StageContent stage{.inode = base.id, .generation = generation, .abandon = true};
   if (generation != 0) co_await replica->command(shard, stage);
   co_return Result<void>();

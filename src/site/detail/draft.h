@@ -10,9 +10,9 @@ namespace claudefs::site {
 std::vector<meta::ContentDelta> split_delta(meta::ContentDelta delta);
 
 struct Draft {
-  Task<void> add(Replica* replica, meta::ContentDelta more);  // one call at a time
-  Task<void> copy(Replica* replica, meta::Inode source);      // for a new file
-  Task<void> abandon(Replica* replica) const;
+  Task<Result<void>> add(Replica* replica, meta::ContentDelta more);  // one call at a time
+  Task<Result<void>> copy(Replica* replica, meta::Inode source);      // for a new file
+  Task<Result<void>> abandon(Replica* replica) const;
 
   // What the change is relative to. A new file has id 0 until it is staged.
   meta::Inode base;

@@ -19,7 +19,7 @@ Host::Host(const Service::Parts& node, net::MethodTable& methods, std::function<
   methods.add(kFollowCatalog, std::bind_front(&Host::follow, this));
 }
 
-Task<net::Reply> Host::follow(net::Request request) {
+Task<Result<net::Reply>> Host::follow(net::Request request) {
   if (!is_here_) co_return fail(Errc::not_found);
   row_ = std::ranges::max(row_, co_await wire::decode<meta::SetSiteCatalog>(request.body), {},
                           &meta::SetSiteCatalog::version);
@@ -28,8 +28,8 @@ Task<net::Reply> Host::follow(net::Request request) {
   co_return net::Reply();
 }
 
-runtime::Task<std::string> Host::find_among(std::vector<std::string> addresses) {
-  std::vector<Task<net::Reply>> calls;
+Task<std::string> Host::find_among(std::vector<std::string> addresses) {
+  std::vector<Task<Result<net::Reply>>> calls;
   for (const std::string& address : addresses)
     calls.push_back(node_.client.call(address, kFollowCatalog, wire::encode(row_), {}, 3s));
   const auto replies = co_await runtime::join_all(env_.executor(), std::move(calls));
@@ -37,7 +37,7 @@ runtime::Task<std::string> Host::find_among(std::vector<std::string> addresses) 
   co_return found == replies.end() ? "" : addresses[found - replies.begin()];
 }
 
-runtime::Task<void> Host::refresh() {
+Task<void> Host::refresh() {
   const meta::ShardMachine* machine =
       node_.shards.leads(ShardId{0}) ? node_.shards.machine(ShardId{0}) : nullptr;
   if (machine != nullptr && machine->may_have_feed()) {

@@ -11,7 +11,7 @@ class Host {
  public:
   // `changed` is called whenever the catalog or is_here() may have changed.
   Host(const Service::Parts& node, net::MethodTable& methods, std::function<void()> changed);
-  runtime::Task<void> refresh();  // every second, and on the leader before it relies on the answers
+  Task<void> refresh();  // every second, and on the leader before it relies on the answers
   void resign() { is_here_ = false; }
 
   bool is_here() const { return is_here_; }
@@ -19,8 +19,8 @@ class Host {
   Catalog catalog() const { return decode_catalog(row_.value).value_or(Catalog{}); }
 
  private:
-  Task<net::Reply> follow(net::Request request);
-  runtime::Task<std::string> find_among(std::vector<std::string> addresses);
+  Task<Result<net::Reply>> follow(net::Request request);
+  Task<std::string> find_among(std::vector<std::string> addresses);
 
   const Service::Parts& node_;
   runtime::Env& env_;

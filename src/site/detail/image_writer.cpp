@@ -11,38 +11,38 @@ static_assert(kWindowBytes == meta::kChangeWindowBytes);
 
 }  // namespace
 
-Task<void> ImageWriter::map_in(ShardId shard, std::vector<InodeId> originals, Copies* copies) {
+Task<Result<void>> ImageWriter::map_in(ShardId shard, std::vector<InodeId> originals, Copies* copies) {
   copies->merge(
       (co_await replica_.command(shard, meta::MapImageInodes(image_, std::move(originals)))).copies);
   co_return Result<void>();
 }
 
-Task<ImageWriter::Copies> ImageWriter::map_inodes(std::set<InodeId> originals) {
+Task<Result<ImageWriter::Copies>> ImageWriter::map_inodes(std::set<InodeId> originals) {
   Copies copies{{InodeId{}, InodeId{}},
                 {progress_.root, meta::image_root(image_, replica_.volume.root.shard())}};
   std::map<ShardId, std::vector<InodeId>> by_shard;
   for (const InodeId id : originals)
     if (!copies.contains(id)) by_shard[shard_of(id)].push_back(id);
-  std::vector<Task<void>> calls;
+  std::vector<Task<Result<void>>> calls;
   for (auto& [shard, ids] : by_shard) calls.push_back(map_in(shard, std::move(ids), &copies));
   co_await run_all(&replica_.env, std::move(calls));
   co_return copies;
 }
 
-Task<void> ImageWriter::write_in(ShardId shard, meta::WriteImage op) {
+Task<Result<void>> ImageWriter::write_in(ShardId shard, meta::WriteImage op) {
   op.image = image_;
   co_await replica_.command(shard, std::move(op));
   co_return Result<void>();
 }
 
-Task<void> ImageWriter::write(std::map<ShardId, meta::WriteImage> writes) {
-  std::vector<Task<void>> calls;
+Task<Result<void>> ImageWriter::write(std::map<ShardId, meta::WriteImage> writes) {
+  std::vector<Task<Result<void>>> calls;
   for (auto& [shard, op] : writes) calls.push_back(write_in(shard, std::move(op)));
   return run_all(&replica_.env, std::move(calls));
 }
 
 // The same files in the live volume, which mostly have the content already.
-Task<ImageWriter::Twins> ImageWriter::find_twins(const std::vector<meta::InodeRow>* rows) {
+Task<Result<ImageWriter::Twins>> ImageWriter::find_twins(const std::vector<meta::InodeRow>* rows) {
   std::set<ObjectId> ids;
   for (const meta::InodeRow& row : *rows)
     if (row.object && row.object->high % 2 == 1 && row.inode.size != 0) ids.insert(*row.object);
@@ -57,7 +57,8 @@ Task<ImageWriter::Twins> ImageWriter::find_twins(const std::vector<meta::InodeRo
   co_return twins;
 }
 
-Task<void> ImageWriter::copy_window(const meta::InodeRow* row, InodeId copy, InodeId twin, u64 offset) {
+Task<Result<void>> ImageWriter::copy_window(const meta::InodeRow* row, InodeId copy, InodeId twin,
+                                            u64 offset) {
   const meta::Inode& file = row->inode;
   const bool is_edited = row->content == meta::ContentChange::windows;
   meta::ContentDelta delta;
@@ -78,7 +79,7 @@ Task<void> ImageWriter::copy_window(const meta::InodeRow* row, InodeId copy, Ino
   co_return Result<void>();
 }
 
-Task<void> ImageWriter::copy_content(const meta::InodeRow* row, InodeId copy, InodeId twin) {
+Task<Result<void>> ImageWriter::copy_content(const meta::InodeRow* row, InodeId copy, InodeId twin) {
   const auto turn = co_await files_.acquire();
   const bool is_edited = row->content == meta::ContentChange::windows;
   ListPointWindows request{
@@ -90,11 +91,11 @@ Task<void> ImageWriter::copy_content(const meta::InodeRow* row, InodeId copy, In
     if (page.next && *page.next <= request.from)
       co_return fail(Errc::corrupt, "the other site's list has no end");
     request.from = page.next.value_or(0);
-    std::vector<Task<void>> windows;
+    std::vector<Task<Result<void>>> windows;
     for (const u64 offset : page.offsets) {
       if (std::exchange(last, offset) != offset) windows.push_back(copy_window(row, copy, twin, offset));
       if (windows.size() == kConcurrentWindows)
-        co_await run_all(&replica_.env, std::exchange(windows, std::vector<Task<void>>()));
+        co_await run_all(&replica_.env, std::exchange(windows, std::vector<Task<Result<void>>>()));
     }
     co_await run_all(&replica_.env, std::move(windows));
   } while (page.next);
@@ -104,7 +105,7 @@ Task<void> ImageWriter::copy_content(const meta::InodeRow* row, InodeId copy, In
   co_return co_await write_in(copy.shard(), std::move(shrink)).result();
 }
 
-Task<void> ImageWriter::copy_inodes(std::vector<meta::InodeRow> rows) {
+Task<Result<void>> ImageWriter::copy_inodes(std::vector<meta::InodeRow> rows) {
   std::set<InodeId> originals;
   for (meta::InodeRow& row : rows) {
     state_.pair.ids.translate(row, IdMap::To::local);
@@ -116,7 +117,7 @@ Task<void> ImageWriter::copy_inodes(std::vector<meta::InodeRow> rows) {
   const Copies copies = co_await map_inodes(std::move(originals));
   const Twins twins = co_await find_twins(&rows);
   std::map<ShardId, meta::WriteImage> writes;
-  std::vector<Task<void>> contents;
+  std::vector<Task<Result<void>>> contents;
   u64 inline_bytes = 0;
   for (const meta::InodeRow& row : rows) {
     const InodeId copy = copies.at(row.inode.id);
@@ -144,7 +145,7 @@ Task<void> ImageWriter::copy_inodes(std::vector<meta::InodeRow> rows) {
   co_return co_await run_all(&replica_.env, std::move(contents)).result();
 }
 
-Task<void> ImageWriter::copy_entries(std::vector<meta::DentryRow> rows) {
+Task<Result<void>> ImageWriter::copy_entries(std::vector<meta::DentryRow> rows) {
   std::set<InodeId> originals;
   for (const meta::DentryRow& row : rows)
     originals.insert({row.directory, row.dentry.value_or(meta::Dentry{}).inode});
@@ -158,7 +159,7 @@ Task<void> ImageWriter::copy_entries(std::vector<meta::DentryRow> rows) {
   co_return co_await write(std::move(writes)).result();
 }
 
-Task<meta::RowCursor> ImageWriter::copy_page(ShardId shard, meta::RowCursor from) {
+Task<Result<meta::RowCursor>> ImageWriter::copy_page(ShardId shard, meta::RowCursor from) {
   const ListPointRows request{shard,
                               {{{}, progress_.target}, progress_.base, progress_.phase, std::move(from)}};
   ListPointRows::Reply page = co_await state_.remote.call(request);

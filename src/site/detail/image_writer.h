@@ -13,7 +13,7 @@ class ImageWriter {
       : replica_(replica), state_(state), transfers_(transfers), image_(image), progress_(progress) {}
 
   // One page of the other site's shard. It can be repeated. Returns where the next begins.
-  Task<meta::RowCursor> copy_page(ShardId shard, meta::RowCursor from);
+  Task<Result<meta::RowCursor>> copy_page(ShardId shard, meta::RowCursor from);
 
  private:
   using Copies = std::map<InodeId, InodeId>;
@@ -21,15 +21,15 @@ class ImageWriter {
   ShardId shard_of(InodeId original) const {
     return ShardId{static_cast<u16>(original.shard().value % replica_.shard_count)};
   }
-  Task<Copies> map_inodes(std::set<InodeId> originals);
-  Task<void> map_in(ShardId shard, std::vector<InodeId> originals, Copies* copies);
-  Task<void> write(std::map<ShardId, meta::WriteImage> writes);
-  Task<void> write_in(ShardId shard, meta::WriteImage op);
-  Task<Twins> find_twins(const std::vector<meta::InodeRow>* rows);
-  Task<void> copy_inodes(std::vector<meta::InodeRow> rows);
-  Task<void> copy_entries(std::vector<meta::DentryRow> rows);
-  Task<void> copy_content(const meta::InodeRow* row, InodeId copy, InodeId twin);
-  Task<void> copy_window(const meta::InodeRow* row, InodeId copy, InodeId twin, u64 offset);
+  Task<Result<Copies>> map_inodes(std::set<InodeId> originals);
+  Task<Result<void>> map_in(ShardId shard, std::vector<InodeId> originals, Copies* copies);
+  Task<Result<void>> write(std::map<ShardId, meta::WriteImage> writes);
+  Task<Result<void>> write_in(ShardId shard, meta::WriteImage op);
+  Task<Result<Twins>> find_twins(const std::vector<meta::InodeRow>* rows);
+  Task<Result<void>> copy_inodes(std::vector<meta::InodeRow> rows);
+  Task<Result<void>> copy_entries(std::vector<meta::DentryRow> rows);
+  Task<Result<void>> copy_content(const meta::InodeRow* row, InodeId copy, InodeId twin);
+  Task<Result<void>> copy_window(const meta::InodeRow* row, InodeId copy, InodeId twin, u64 offset);
 
   static constexpr std::size_t kConcurrentFiles = 64;
   Replica& replica_;

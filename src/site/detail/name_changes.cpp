@@ -15,18 +15,18 @@ class NameSender {
   explicit NameSender(Replica& replica)
       : replica_(replica), slots_(replica.env.executor(), kConcurrentNameCommands) {}
 
-  Task<void> run(std::span<NameStep> steps) {
+  Task<Result<void>> run(std::span<NameStep> steps) {
     while (!steps.empty()) {
       std::size_t length = 1;
       while (length < steps.size() && steps[length].follows) ++length;
       add_chain(steps.first(length));
       steps = steps.subspan(length);
     }
-    std::vector<Task<void>> calls;
+    std::vector<Task<Result<void>>> calls;
     for (Command& command : local_) calls.push_back(send(std::move(command)));
     calls.push_back(send_in_turn(std::move(spanning_)));
     co_await run_all(&replica_.env, std::move(calls));
-    std::vector<Task<void>> singles;
+    std::vector<Task<Result<void>>> singles;
     for (auto& [inode, its] : single_) singles.push_back(send_in_turn(std::move(its)));
     co_return co_await run_all(&replica_.env, std::move(singles)).result();
   }
@@ -57,7 +57,7 @@ class NameSender {
   }
 
   // A command is all or nothing, so after a failure its steps are tried one by one.
-  Task<void> send(Command command) {
+  Task<Result<void>> send(Command command) {
     meta::ChangeNames op;
     for (const NameStep* step : command.steps) op.items.push_back(step->change);
     const auto slot = co_await slots_.acquire();
@@ -74,7 +74,7 @@ class NameSender {
 
   // Transactions on one inode exclude each other. If a file's hard links take long, it gets the rest in a
   // later batch, so that other changes pass.
-  Task<void> send_in_turn(Commands commands) {
+  Task<Result<void>> send_in_turn(Commands commands) {
     const runtime::Instant deadline = replica_.env.now() + kMaxLinkTime;
     std::map<InodeId, std::size_t> sent;
     for (Command& command : commands) {
@@ -101,7 +101,7 @@ class NameSender {
 
 }  // namespace
 
-Task<void> send_name_changes(Replica* replica, std::vector<NameStep>* steps) {
+Task<Result<void>> send_name_changes(Replica* replica, std::vector<NameStep>* steps) {
   co_return co_await NameSender(*replica).run(*steps).result();
 }
 

@@ -14,6 +14,6 @@ struct NameStep {
 };
 
 // Except for those that follow, the steps must be valid in any order.
-Task<void> send_name_changes(Replica* replica, std::vector<NameStep>* steps);
+Task<Result<void>> send_name_changes(Replica* replica, std::vector<NameStep>* steps);
 
 }  // namespace claudefs::site

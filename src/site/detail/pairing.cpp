@@ -31,7 +31,7 @@ struct Candidate {
   bool is_empty = true;  // and not paired, so that pairs never form a ring
 };
 
-Task<Candidate> inspect_volume(cluster::Router* router, std::string name) {
+Task<Result<Candidate>> inspect_volume(cluster::Router* router, std::string name) {
   const Catalog catalog = co_await load_catalog(router);
   if (catalog.pairs.size() >= kMaxPairs)
     co_return fail(Errc::too_big, fmt::format("a cluster has at most {} pairs; unpair one", kMaxPairs));
@@ -51,7 +51,7 @@ Task<Candidate> inspect_volume(cluster::Router* router, std::string name) {
   co_return Candidate{*volume, entries == 0};
 }
 
-Task<void> add_pair(Admin admin, Candidate candidate, Pair pair, PairedVolume settings, u64 token) {
+Task<Result<void>> add_pair(Admin admin, Candidate candidate, Pair pair, PairedVolume settings, u64 token) {
   if (!candidate.volume)
     candidate.volume = co_await admin.router.call(ShardId{0}, meta::CreateVolume(settings.name));
   pair.volume = candidate.volume->id;
@@ -77,7 +77,7 @@ Result<std::string> parse_token(std::string_view text) {
   return std::string(text.substr(kTokenPrefix.size()));
 }
 
-Task<std::string> Admin::make_token(std::string volume, std::string conduit) const {
+Task<Result<std::string>> Admin::make_token(std::string volume, std::string conduit) const {
   const Token token{make_secret(env), seconds_now(env) + kTokenSeconds, std::move(volume),
                     std::move(conduit)};
   const auto add = [&](Catalog& catalog) {
@@ -92,7 +92,7 @@ Task<std::string> Admin::make_token(std::string volume, std::string conduit) con
   co_return std::string(kTokenPrefix) + token.secret;
 }
 
-Task<Join::Reply> accept_join(Admin admin, u64 id, Join request) {
+Task<Result<Join::Reply>> accept_join(Admin admin, u64 id, Join request) {
   const Catalog catalog = co_await load_catalog(&admin.router);
   if (!catalog.tokens.contains(id) || request.secret.size() != 2 * kSecretBytes) co_return fail(bad_token());
   const Token& token = catalog.tokens.at(id);
@@ -119,7 +119,7 @@ Task<Join::Reply> accept_join(Admin admin, u64 id, Join request) {
   co_return reply;
 }
 
-Task<Paired> Admin::pair(PairRequest request) const {
+Task<Result<Paired>> Admin::pair(PairRequest request) const {
   const std::string secret = co_await parse_token(request.token);
   // Also shows that this cluster can store a pair, before the other one does.
   const auto check = [&](Catalog& catalog) -> Result<void> {

@@ -5,6 +5,6 @@
 
 namespace claudefs::site {
 
-Task<Join::Reply> accept_join(Admin admin, u64 token, Join request);
+Task<Result<Join::Reply>> accept_join(Admin admin, u64 token, Join request);
 
 }  // namespace claudefs::site

@@ -23,7 +23,7 @@ Peer::Peer(Replica& replica, u64 link, Pair pair)
                            ListFiles::kMethod, Checksum::kMethod, GetBacklog::kMethod, AskUnfinished::kMethod,
                            OfferPoint::kMethod, ListPointRows::kMethod, ListPointWindows::kMethod})
     methods_.add(method, std::bind_front(&Peer::serve, this));
-  methods_.add(kKeepAliveMethod, [](net::Request) -> Task<net::Reply> { co_return net::Reply(); });
+  methods_.add(kKeepAliveMethod, [](net::Request) -> Task<Result<net::Reply>> { co_return net::Reply(); });
   scope_.spawn(run());
 }
 
@@ -34,12 +34,12 @@ void Peer::configure(Pair pair) {
 }
 
 // The work ends with the peer, and not with its caller: a cut link interrupts no command.
-Task<Buffer> Peer::in_scope(Task<Buffer> work, runtime::Duration timeout) {
+Task<Result<Buffer>> Peer::in_scope(Task<Result<Buffer>> work, runtime::Duration timeout) {
   const Answer answer = std::make_shared<Answer::element_type>(replica_.env.executor());
-  const auto produce = [](Task<Buffer> task, Answer into) -> runtime::Task<void> {
+  const auto produce = [](Task<Result<Buffer>> task, Answer into) -> Task<void> {
     into->set(co_await std::move(task));
   };
-  const auto consume = [](Answer from, runtime::Instant deadline) -> Task<Buffer> {
+  const auto consume = [](Answer from, runtime::Instant deadline) -> Task<Result<Buffer>> {
     co_return (co_await from->wait_until(deadline))
         .value_or(fail(Errc::timed_out, "the replication agent is busy"));
   };
@@ -50,7 +50,7 @@ Task<Buffer> Peer::in_scope(Task<Buffer> work, runtime::Duration timeout) {
   return consume(answer, replica_.env.now() + timeout);
 }
 
-Task<net::Reply> Peer::serve(net::Request request) {
+Task<Result<net::Reply>> Peer::serve(net::Request request) {
   if (request.method != Unpair::kMethod)
     co_return pack_reply(co_await in_scope(sender_.serve(request.method, request.body, true), 10min));
   co_await remove_pair(&replica_.router, state_.link);
@@ -59,13 +59,13 @@ Task<net::Reply> Peer::serve(net::Request request) {
   co_return pack_reply(wire::encode(meta::Nothing{}));
 }
 
-Task<Buffer> Peer::ask(AskSite request) {
+Task<Result<Buffer>> Peer::ask(AskSite request) {
   return in_scope(request.remote ? state_.remote.call_raw(request.method, request.body)
                                  : sender_.serve(request.method, request.body, false),
                   50s);
 }
 
-Task<Buffer> Peer::measure() {
+Task<Result<Buffer>> Peer::measure() {
   outgoing_ = co_await sender_.progress();
   (void)co_await points_.find_newest().result();
   (void)co_await replica_.count_conflicts().result();
@@ -73,10 +73,10 @@ Task<Buffer> Peer::measure() {
   co_return wire::encode(incoming);
 }
 
-Task<Buffer> Peer::refresh() { return in_scope(measure(), 1500ms); }
+Task<Result<Buffer>> Peer::refresh() { return in_scope(measure(), 1500ms); }
 
 // The new connection replaces the old one only when it has proved the secret.
-Task<void> Peer::connect(StreamPtr stream) {
+Task<Result<void>> Peer::connect(StreamPtr stream) {
   state_.remote.link =
       co_await net::Link::open(&replica_.env, metered(replica_.env, std::move(stream), state_.traffic),
                                state_.pair.secret, &methods_, state_.pair.initiates);
@@ -86,7 +86,7 @@ Task<void> Peer::connect(StreamPtr stream) {
   co_return Result<void>();
 }
 
-runtime::Task<void> Peer::attend(StreamPtr stream) {
+Task<void> Peer::attend(StreamPtr stream) {
   const Verdict verdict = is_restored()                                 ? Verdict::restored
                           : stored_ && scope_.running() < kMaxPeerTasks ? Verdict::accepted
                                                                         : Verdict::unavailable;
@@ -94,7 +94,7 @@ runtime::Task<void> Peer::attend(StreamPtr stream) {
     (void)co_await connect(std::move(stream));
 }
 
-runtime::Task<void> Peer::keep_dialling() {
+Task<void> Peer::keep_dialling() {
   runtime::Backoff backoff(250ms, 1s, 110);
   for (std::size_t attempt = 0;; co_await replica_.env.executor().sleep(backoff.next())) {
     if (state_.remote.is_open()) {
@@ -112,7 +112,7 @@ runtime::Task<void> Peer::keep_dialling() {
 }
 
 // On a slow link the other site's pings wait behind its data, and it would take this one for dead.
-runtime::Task<void> Peer::keep_alive() {
+Task<void> Peer::keep_alive() {
   for (;;) {
     const u64 sent = state_.traffic->sent;
     co_await replica_.env.executor().sleep(1s);
@@ -121,7 +121,7 @@ runtime::Task<void> Peer::keep_alive() {
   }
 }
 
-Task<void> Peer::maintain() {
+Task<Result<void>> Peer::maintain() {
   co_await receiver_.transfers.maintain();
   if (const PairState::Cursors cursors = state_.cursors; cursors != stored_) {
     const meta::StoreRecords store{{{cursors_id(), wire::encode_text(cursors)}}};
@@ -143,7 +143,7 @@ Task<void> Peer::maintain() {
   co_return Result<void>();
 }
 
-runtime::Task<void> Peer::run() {
+Task<void> Peer::run() {
   const std::set<ObjectId> wanted{cursors_id()};
   const auto rows = co_await replica_.query<meta::ReadRecords>(wanted);
   if (!rows) {

@@ -18,23 +18,23 @@ class Peer {
   bool is_restored() const { return state_.pair.birth != 0 && state_.pair.birth != replica_.node.birth(); }
   void accept(StreamPtr stream) { scope_.spawn(attend(std::move(stream))); }
   // These may outlive the peer.
-  Task<Buffer> ask(AskSite request);
-  Task<Buffer> refresh();  // returns the other site's reply to GetBacklog
+  Task<Result<Buffer>> ask(AskSite request);
+  Task<Result<Buffer>> refresh();  // returns the other site's reply to GetBacklog
 
   void describe(PairStatus& status) const;
   const Cursor& sent() const { return state_.cursors.sent; }
 
  private:
   using Answer = std::shared_ptr<runtime::Promised<Result<Buffer>>>;
-  runtime::Task<void> run();
-  runtime::Task<void> keep_dialling();
-  runtime::Task<void> keep_alive();
-  runtime::Task<void> attend(StreamPtr stream);
-  Task<void> connect(StreamPtr stream);
-  Task<void> maintain();
-  Task<Buffer> measure();
-  Task<net::Reply> serve(net::Request request);
-  Task<Buffer> in_scope(Task<Buffer> work, runtime::Duration timeout);
+  Task<void> run();
+  Task<void> keep_dialling();
+  Task<void> keep_alive();
+  Task<void> attend(StreamPtr stream);
+  Task<Result<void>> connect(StreamPtr stream);
+  Task<Result<void>> maintain();
+  Task<Result<Buffer>> measure();
+  Task<Result<net::Reply>> serve(net::Request request);
+  Task<Result<Buffer>> in_scope(Task<Result<Buffer>> work, runtime::Duration timeout);
   ObjectId cursors_id() const { return {2, state_.link}; }
 
   Replica& replica_;

@@ -18,7 +18,8 @@ i64 milliseconds_of(meta::Time time) { return time.seconds * 1000 + time.nanosec
 
 }  // namespace
 
-Task<std::vector<meta::Snapshot>> list_recovery_points(cluster::Router* router, VolumeId volume, u64 link) {
+Task<Result<std::vector<meta::Snapshot>>> list_recovery_points(cluster::Router* router, VolumeId volume,
+                                                               u64 link) {
   const auto listed = co_await router->call(ShardId{0}, meta::ListImages(volume)).result();
   if (!listed && listed.error().code != Errc::unsupported) co_return fail(listed.error());
   std::set<VolumeId> images;
@@ -40,7 +41,7 @@ u64 PairState::Points::age_ms(Hlc now) const {
       0, milliseconds_of(meta::time_of(now)) - milliseconds_of(std::max(newest->created, confirmed))));
 }
 
-Task<void> PointKeeper::find_newest() {
+Task<Result<void>> PointKeeper::find_newest() {
   const std::vector<meta::Snapshot> points =
       co_await list_recovery_points(&replica_.router, replica_.volume.id, state_.link);
   if (points.empty() || !points_.newest || points_.newest->ref != points.back().ref) points_.confirmed = {};
@@ -51,7 +52,7 @@ Task<void> PointKeeper::find_newest() {
 }
 
 // Held, retained, cloned and relayed ones stay until that ends.
-Task<bool> PointKeeper::remove_point(meta::Snapshot point) {
+Task<Result<bool>> PointKeeper::remove_point(meta::Snapshot point) {
   const auto relays = [&](const auto& pair) {
     return std::ranges::count(pair.second->cursors.relayed, point.ref.id) != 0;
   };
@@ -60,7 +61,7 @@ Task<bool> PointKeeper::remove_point(meta::Snapshot point) {
   co_return (co_await replica_.router.call(ShardId{0}, remove).result()).has_value();
 }
 
-Task<void> PointKeeper::remove_old_points() {
+Task<Result<void>> PointKeeper::remove_old_points() {
   std::vector<meta::Snapshot> points =
       co_await list_recovery_points(&replica_.router, replica_.volume.id, state_.link);
   if (!points.empty()) points.pop_back();
@@ -70,7 +71,7 @@ Task<void> PointKeeper::remove_old_points() {
 }
 
 // False if no file that the newest point can have has changed or gone from the live volume.
-Task<bool> PointKeeper::may_keep_deleted_content(meta::Time created) {
+Task<Result<bool>> PointKeeper::may_keep_deleted_content(meta::Time created) {
   if (!basis_ || basis_->is_estimate) {
     if (state_.remote.is_open()) co_return true;
     // Nothing could replace the point, so only a change that the other site has not received counts.
@@ -93,7 +94,7 @@ Task<bool> PointKeeper::may_keep_deleted_content(meta::Time created) {
 }
 
 // The image has the newest point's content too, so both go.
-Task<void> PointKeeper::give_way() {
+Task<Result<void>> PointKeeper::give_way() {
   // An administrator has kept the last point, or is about to restore it.
   if (state_.pair.recovery_seconds == 0 || state_.pair.paused) co_return Result<void>();
   std::vector<meta::Snapshot> points =
@@ -115,7 +116,7 @@ Task<void> PointKeeper::give_way() {
 }
 
 // An image from before a restore is not trusted, and is replaced.
-Task<void> PointKeeper::load_image() {
+Task<Result<void>> PointKeeper::load_image() {
   const auto listed = co_await replica_.router.call(ShardId{0}, meta::ListImages(replica_.volume.id));
   image_ = {};
   progress_ = {};
@@ -128,20 +129,20 @@ Task<void> PointKeeper::load_image() {
   co_return Result<void>();
 }
 
-Task<void> PointKeeper::save() {
+Task<Result<void>> PointKeeper::save() {
   saved_ = replica_.env.now();
   const meta::SetImage set{image_, state_.link, wire::encode_text(progress_)};
   image_ = (co_await replica_.command(ShardId{0}, set)).id;
   co_return Result<void>();
 }
 
-Task<void> PointKeeper::release_sources() {
+Task<Result<void>> PointKeeper::release_sources() {
   co_await state_.remote.call(OfferPoint(progress_.base, meta::SnapshotId(), 0, true));
   co_return Result<void>();
 }
 
 // The newest point stays, as the snapshots of a removed schedule do.
-Task<void> PointKeeper::retire() {
+Task<Result<void>> PointKeeper::retire() {
   if (image_ != VolumeId{})
     co_await replica_.command(ShardId{0}, meta::SetImage(image_, state_.link, "", true));
   progress_ = {};
@@ -151,7 +152,7 @@ Task<void> PointKeeper::retire() {
   co_return Result<void>();
 }
 
-Task<void> PointKeeper::begin(OfferPoint::Reply offer, meta::Time asked) {
+Task<Result<void>> PointKeeper::begin(OfferPoint::Reply offer, meta::Time asked) {
   if (offer.shards == 0 || (offer.base != progress_.base && offer.base != meta::SnapshotId{}))
     co_return fail(Errc::corrupt, "the other site made an invalid offer; compare the releases");
   if (offer.base == meta::SnapshotId{}) image_ = {};
@@ -167,7 +168,7 @@ Task<void> PointKeeper::begin(OfferPoint::Reply offer, meta::Time asked) {
   co_return Result<void>();
 }
 
-Task<void> PointKeeper::copy_shards(ImageWriter* writer, std::size_t* next) {
+Task<Result<void>> PointKeeper::copy_shards(ImageWriter* writer, std::size_t* next) {
   while (*next < progress_.shards.size()) {
     const ShardId shard{static_cast<u16>((*next)++)};
     for (meta::RowCursor& cursor = progress_.shards[shard.value]; !cursor.end;) {
@@ -180,14 +181,14 @@ Task<void> PointKeeper::copy_shards(ImageWriter* writer, std::size_t* next) {
   co_return Result<void>();
 }
 
-Task<void> PointKeeper::copy_rows() {
+Task<Result<void>> PointKeeper::copy_rows() {
   CFS_CHECK(progress_.target != meta::SnapshotId());
   ImageWriter writer(replica_, state_, receiver_.transfers, image_, progress_);
   const meta::RowPhase last =
       progress_.base == meta::SnapshotId{} ? meta::RowPhase::entries : meta::RowPhase::removals;
   for (;;) {
     std::size_t next = 0;
-    std::vector<Task<void>> lanes;
+    std::vector<Task<Result<void>>> lanes;
     while (lanes.size() < std::min(kConcurrentShards, progress_.shards.size()))
       lanes.push_back(copy_shards(&writer, &next));
     const Result<void> copied = co_await run_all(&replica_.env, std::move(lanes)).result();
@@ -205,7 +206,7 @@ Task<void> PointKeeper::copy_rows() {
 }
 
 // The image equals its base. A repetition finds the point that an earlier agent has queued.
-Task<void> PointKeeper::publish() {
+Task<Result<void>> PointKeeper::publish() {
   CFS_CHECK(progress_.base != meta::SnapshotId() && progress_.target == meta::SnapshotId());
   if (points_.newest && points_.newest->token == progress_.token) co_return Result<void>();
   if (state_.pair.paused) co_return fail(Errc::cancelled);
@@ -224,7 +225,7 @@ Task<void> PointKeeper::publish() {
   co_return co_await find_newest().result();
 }
 
-Task<void> PointKeeper::round() {
+Task<Result<void>> PointKeeper::round() {
   co_await load_image();
   if (state_.pair.recovery_seconds == 0) co_return co_await retire().result();
   is_retired_ = false;
@@ -259,7 +260,7 @@ Task<void> PointKeeper::round() {
   co_return Result<void>();
 }
 
-runtime::Task<void> PointKeeper::run() {
+Task<void> PointKeeper::run() {
   for (std::optional<runtime::Instant> last;; co_await replica_.env.executor().sleep(1s)) {
     if (!has_looked_) (void)co_await find_newest();
     if (must_check_space() && replica_.level >= meta::kRecoveryPointLevel) {

@@ -9,26 +9,26 @@ class PointKeeper {
  public:
   PointKeeper(Replica& replica, PairState& state, Receiver& receiver)
       : replica_(replica), state_(state), receiver_(receiver), started_(replica.env.now()) {}
-  runtime::Task<void> run();
-  Task<void> find_newest();  // an administrator may have deleted it
+  Task<void> run();
+  Task<Result<void>> find_newest();  // an administrator may have deleted it
   RecoveryStatus status() const;
 
  private:
   runtime::Duration interval() const { return std::chrono::seconds(state_.pair.recovery_seconds); }
-  Task<void> round();
-  Task<void> load_image();
-  Task<void> save();
-  Task<void> release_sources();
-  Task<void> retire();
-  Task<void> begin(OfferPoint::Reply offer, meta::Time asked);
-  Task<void> copy_rows();
-  Task<void> copy_shards(ImageWriter* writer, std::size_t* next);
-  Task<void> publish();
-  Task<void> remove_old_points();
-  Task<bool> remove_point(meta::Snapshot point);
+  Task<Result<void>> round();
+  Task<Result<void>> load_image();
+  Task<Result<void>> save();
+  Task<Result<void>> release_sources();
+  Task<Result<void>> retire();
+  Task<Result<void>> begin(OfferPoint::Reply offer, meta::Time asked);
+  Task<Result<void>> copy_rows();
+  Task<Result<void>> copy_shards(ImageWriter* writer, std::size_t* next);
+  Task<Result<void>> publish();
+  Task<Result<void>> remove_old_points();
+  Task<Result<bool>> remove_point(meta::Snapshot point);
   bool must_check_space() const { return replica_.space_watch.demands() != demands_seen_; }
-  Task<bool> may_keep_deleted_content(meta::Time created);
-  Task<void> give_way();
+  Task<Result<bool>> may_keep_deleted_content(meta::Time created);
+  Task<Result<void>> give_way();
 
   Replica& replica_;
   PairState& state_;

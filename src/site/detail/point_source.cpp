@@ -12,7 +12,7 @@ std::string point_source_prefix(u64 link) {
 }
 
 // They outlive an agent, or each restart would make the other site start over.
-Task<void> PointSource::load() {
+Task<Result<void>> PointSource::load() {
   std::map<meta::SnapshotId, meta::Time> found;
   for (const meta::Snapshot& each :
        co_await list_snapshots(&replica_.router, meta::SnapshotRef(replica_.volume.id)))
@@ -32,7 +32,7 @@ void PointSource::note_relayed() {
     if (meta::is_recovery_point(id)) state_.cursors.relayed.push_back(id);
 }
 
-Task<bool> PointSource::keeps(meta::SnapshotId id) {
+Task<Result<bool>> PointSource::keeps(meta::SnapshotId id) {
   if (!snapshots_) {
     const auto alone = co_await mutex_.lock();
     if (!snapshots_) co_await load();
@@ -40,7 +40,7 @@ Task<bool> PointSource::keeps(meta::SnapshotId id) {
   co_return snapshots_->contains(id);
 }
 
-Task<void> PointSource::keep_only(meta::SnapshotId base, meta::SnapshotId target) {
+Task<Result<void>> PointSource::keep_only(meta::SnapshotId base, meta::SnapshotId target) {
   const auto before = *snapshots_;
   for (const auto& [id, created] : before) {
     if (id == base || id == target) continue;
@@ -55,14 +55,14 @@ Task<void> PointSource::keep_only(meta::SnapshotId base, meta::SnapshotId target
   co_return Result<void>();
 }
 
-Task<u64> PointSource::digest_queues() {
+Task<Result<u64>> PointSource::digest_queues() {
   const auto birth = replica_.node.birth();
   auto queue_ends = co_await replica_.queue_ends();
   const Cursor ends{birth, std::move(queue_ends)};
   co_return derive_id(wire::encode_text(ends)).high;
 }
 
-Task<OfferPoint::Reply> PointSource::relay(OfferPoint::Reply reply) {
+Task<Result<OfferPoint::Reply>> PointSource::relay(OfferPoint::Reply reply) {
   const PairState* origin = nullptr;
   for (const auto& [link, pair] : replica_.pairs)
     if (link != state_.link && !pair->points.is_peer_replica && (origin == nullptr || !origin->points.newest))
@@ -92,7 +92,7 @@ Task<OfferPoint::Reply> PointSource::relay(OfferPoint::Reply reply) {
   co_return reply;
 }
 
-Task<OfferPoint::Reply> PointSource::offer(OfferPoint request) {
+Task<Result<OfferPoint::Reply>> PointSource::offer(OfferPoint request) {
   if (replica_.level < meta::kRecoveryPointLevel) co_return fail(Errc::unsupported);
   const auto alone = co_await mutex_.lock();
   co_await load();
@@ -118,13 +118,13 @@ Task<OfferPoint::Reply> PointSource::offer(OfferPoint request) {
   co_return reply;
 }
 
-Task<void> PointSource::check_kept(meta::SnapshotId target, meta::SnapshotId base) {
+Task<Result<void>> PointSource::check_kept(meta::SnapshotId target, meta::SnapshotId base) {
   if (co_await keeps(target))
     if (base == meta::SnapshotId() || co_await keeps(base)) co_return Result<void>();
   co_return fail(Errc::stale, "the other site has deleted its snapshot");
 }
 
-Task<ListPointRows::Reply> PointSource::list_rows(ListPointRows request) {
+Task<Result<ListPointRows::Reply>> PointSource::list_rows(ListPointRows request) {
   co_await check_kept(request.query.target.id, request.query.base);
   if (request.shard.value >= replica_.shard_count) co_return fail(Errc::invalid_argument);
   request.query.target.volume = replica_.volume.id;
@@ -133,7 +133,7 @@ Task<ListPointRows::Reply> PointSource::list_rows(ListPointRows request) {
   co_return reply;
 }
 
-Task<ListPointWindows::Reply> PointSource::list_windows(ListPointWindows request) {
+Task<Result<ListPointWindows::Reply>> PointSource::list_windows(ListPointWindows request) {
   co_await check_kept(request.target.id, request.base);
   if (request.inode.shard().value >= replica_.shard_count) co_return fail(Errc::invalid_argument);
   const meta::ListChangedWindows query{
@@ -141,7 +141,7 @@ Task<ListPointWindows::Reply> PointSource::list_windows(ListPointWindows request
   co_return co_await replica_.router.call(request.inode.shard(), query).result();
 }
 
-Task<bool> PointSource::may_keep_deleted_content() {
+Task<Result<bool>> PointSource::may_keep_deleted_content() {
   if (snapshots_->empty()) co_return false;
   // Recovery points cannot be measured.
   if (!state_.cursors.relayed.empty() && snapshots_->size() > 1) co_return true;
@@ -159,7 +159,7 @@ Task<bool> PointSource::may_keep_deleted_content() {
 }
 
 // The snapshots keep all that is deleted here until the other site has its next point.
-Task<void> PointSource::maintain() {
+Task<Result<void>> PointSource::maintain() {
   const u64 demands = replica_.space_watch.demands();
   if (demands == demands_seen_ || replica_.level < meta::kRecoveryPointLevel) co_return Result<void>();
   const auto alone = mutex_.try_lock();

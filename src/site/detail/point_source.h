@@ -10,19 +10,19 @@ namespace claudefs::site {
 class PointSource {
  public:
   PointSource(Replica& replica, PairState& state) : replica_(replica), state_(state) {}
-  Task<OfferPoint::Reply> offer(OfferPoint request);
-  Task<ListPointRows::Reply> list_rows(ListPointRows request);
-  Task<ListPointWindows::Reply> list_windows(ListPointWindows request);
-  Task<bool> keeps(meta::SnapshotId id);
-  Task<void> maintain();  // every few seconds
+  Task<Result<OfferPoint::Reply>> offer(OfferPoint request);
+  Task<Result<ListPointRows::Reply>> list_rows(ListPointRows request);
+  Task<Result<ListPointWindows::Reply>> list_windows(ListPointWindows request);
+  Task<Result<bool>> keeps(meta::SnapshotId id);
+  Task<Result<void>> maintain();  // every few seconds
 
  private:
-  Task<void> load();
-  Task<void> check_kept(meta::SnapshotId target, meta::SnapshotId base);
-  Task<void> keep_only(meta::SnapshotId base, meta::SnapshotId target);
-  Task<u64> digest_queues();
-  Task<bool> may_keep_deleted_content();
-  Task<OfferPoint::Reply> relay(OfferPoint::Reply reply);
+  Task<Result<void>> load();
+  Task<Result<void>> check_kept(meta::SnapshotId target, meta::SnapshotId base);
+  Task<Result<void>> keep_only(meta::SnapshotId base, meta::SnapshotId target);
+  Task<Result<u64>> digest_queues();
+  Task<Result<bool>> may_keep_deleted_content();
+  Task<Result<OfferPoint::Reply>> relay(OfferPoint::Reply reply);
   void note_relayed();
 
   Replica& replica_;

@@ -12,7 +12,7 @@ i64 charged_bytes(u64 bytes) {
 }
 
 // A lower bound of what the trash gives back when the subject needs it.
-Task<meta::QuotaUse> evictable_use(Replica* replica, meta::QuotaSubject subject) {
+Task<Result<meta::QuotaUse>> evictable_use(Replica* replica, meta::QuotaSubject subject) {
   meta::QuotaUse use;
   for (ShardId shard{}; shard.value < replica->shard_count; ++shard) {
     const meta::EvictableTrash trash =
@@ -33,7 +33,7 @@ bool exceeds(const meta::QuotaStateReply& quota, meta::QuotaUse use) {
 
 }  // namespace
 
-Task<bool> fits_only_in_place_of(Replica* replica, meta::Inode old, Payer payer, u64 size) {
+Task<Result<bool>> fits_only_in_place_of(Replica* replica, meta::Inode old, Payer payer, u64 size) {
   using enum meta::QuotaKind;
   if (old.nlink != 1 || Payer(old.uid, old.gid, old.quota_directory) != payer) co_return false;
   const VolumeId id = replica->volume.id;

@@ -13,6 +13,6 @@ struct Payer {
 };
 
 // True if a quota refuses a new file of this size, and none would if `old` were deleted first.
-Task<bool> fits_only_in_place_of(Replica* replica, meta::Inode old, Payer payer, u64 size);
+Task<Result<bool>> fits_only_in_place_of(Replica* replica, meta::Inode old, Payer payer, u64 size);
 
 }  // namespace claudefs::site

@@ -60,7 +60,7 @@ std::vector<WaitingChange> Receiver::oldest_waiting() const {
   return changes;
 }
 
-Task<Pull::Reply> Receiver::fetch(Pull request) {
+Task<Result<Pull::Reply>> Receiver::fetch(Pull request) {
   if (!request.parked) request.parked = 0;
   request.birth = replica_.node.birth();
   request.now = replica_.now();
@@ -71,7 +71,7 @@ Task<Pull::Reply> Receiver::fetch(Pull request) {
 }
 
 // A file that never rests is read from a snapshot.
-Task<void> Receiver::add_busy_files(Batch* batch) {
+Task<Result<void>> Receiver::add_busy_files(Batch* batch) {
   const runtime::Instant now = replica_.env.now();
   if (now < next_snapshot_) co_return Result<void>();
   Pull request{.from_snapshot = true};
@@ -185,7 +185,7 @@ Pull Receiver::plan_pull(std::vector<ObjectId>* retried) {
 }
 
 // What the batch has got so far is not applied yet, so it counts as parked.
-Task<std::optional<Pull::Reply>> Receiver::next_page(Cursor* cursor) {
+Task<Result<std::optional<Pull::Reply>>> Receiver::next_page(Cursor* cursor) {
   if (unread_ == 0) co_return std::nullopt;
   const Pull request{
       .cursor = *cursor, .progress = progress(), .parked = rest_.pending, .waiting = oldest_waiting()};
@@ -196,7 +196,7 @@ Task<std::optional<Pull::Reply>> Receiver::next_page(Cursor* cursor) {
   co_return std::move(reply);
 }
 
-Task<runtime::Duration> Receiver::round() {
+Task<Result<runtime::Duration>> Receiver::round() {
   std::vector<ObjectId> retried;
   const Pull request = plan_pull(&retried);
   Pull::Reply reply = co_await fetch(request);
@@ -243,7 +243,7 @@ Task<runtime::Duration> Receiver::round() {
   co_return unread_ != 0 || batch.offers.empty() ? 1ms : 100ms;
 }
 
-runtime::Task<void> Receiver::run() {
+Task<void> Receiver::run() {
   next_ = state_.cursors.received;
   for (;;) {
     Result<runtime::Duration> pause = 200ms;

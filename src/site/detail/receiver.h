@@ -49,7 +49,7 @@ class Receiver {
         replica_(replica),
         state_(state),
         since_(replica.env.now()) {}
-  runtime::Task<void> run();
+  Task<void> run();
   Progress progress() const;
   std::vector<WaitingChange> oldest_waiting() const;
 
@@ -69,13 +69,13 @@ class Receiver {
     std::optional<runtime::Instant> retry_at;
     runtime::Backoff backoff{1s, 30s, 125};
   };
-  Task<Pull::Reply> fetch(Pull request);
-  Task<std::optional<Pull::Reply>> next_page(Cursor* cursor);
+  Task<Result<Pull::Reply>> fetch(Pull request);
+  Task<Result<std::optional<Pull::Reply>>> next_page(Cursor* cursor);
   Pull plan_pull(std::vector<ObjectId>* retried);
   void unpark(ObjectId id, Waiting& each);
   void defer(ObjectId id, std::string path, const Error& why, bool is_busy, runtime::Duration park_after);
-  Task<runtime::Duration> round();  // returns the pause before the next
-  Task<void> add_busy_files(Batch* batch);
+  Task<Result<runtime::Duration>> round();  // returns the pause before the next
+  Task<Result<void>> add_busy_files(Batch* batch);
   void note_outcome(const Batch& batch);
   void note_first_copy(runtime::Instant pulled, bool is_peer_partial);
 

@@ -20,7 +20,7 @@ std::vector<ObjectId> part_ids(ObjectId id, const Record& head) {
 
 }  // namespace
 
-Task<Replica::Answers<meta::ReadRecords>> Replica::read_records(std::set<ObjectId> ids) {
+Task<Result<Replica::Answers<meta::ReadRecords>>> Replica::read_records(std::set<ObjectId> ids) {
   constexpr std::size_t kMaxHeadBytes = 64;
   Answers<meta::ReadRecords> rows = co_await query<meta::ReadRecords>(std::move(ids));
   for (auto& [id, row] : rows) {
@@ -36,7 +36,7 @@ Task<Replica::Answers<meta::ReadRecords>> Replica::read_records(std::set<ObjectI
   co_return rows;
 }
 
-Task<void> Replica::store(std::map<ShardId, meta::StoreRecords> changes) {
+Task<Result<void>> Replica::store(std::map<ShardId, meta::StoreRecords> changes) {
   std::map<ShardId, meta::StoreRecords> parts, obsolete;
   std::map<ObjectId, Record> heads;
   for (auto& [shard, its] : changes)

@@ -12,13 +12,13 @@
 
 namespace claudefs::site {
 
-Task<void> run_all(runtime::Env* env, std::vector<Task<void>> tasks) {
+Task<Result<void>> run_all(runtime::Env* env, std::vector<Task<Result<void>>> tasks) {
   for (Result<void>& done : co_await runtime::join_all(env->executor(), std::move(tasks)))
     co_await std::move(done);
   co_return Result<void>();
 }
 
-Task<std::vector<meta::Snapshot>> list_snapshots(cluster::Router* router, meta::SnapshotRef after) {
+Task<Result<std::vector<meta::Snapshot>>> list_snapshots(cluster::Router* router, meta::SnapshotRef after) {
   std::vector<meta::Snapshot> all;
   for (;; after = all.back().ref) {
     meta::ListSnapshots::Reply page = co_await router->call(ShardId{0}, meta::ListSnapshots(after));
@@ -42,7 +42,7 @@ Replica::Replica(const Service::Parts& parts, PairedVolume paired)
 
 Hlc Replica::now() const { return meta::hlc_of(env.wall_now()); }
 
-Task<void> Replica::open() {
+Task<Result<void>> Replica::open() {
   volume = co_await router.call(ShardId{0}, meta::FindVolume(settings.name));
   session_ = co_await router.call(ShardId{0}, meta::OpenSession("site replication", false, volume.id));
   author = {static_cast<u32>(env.random().between(1, UINT32_MAX)), site_name(router.map())};
@@ -51,7 +51,7 @@ Task<void> Replica::open() {
   co_return co_await follow_policy().result();
 }
 
-Task<void> Replica::follow_policy() {
+Task<Result<void>> Replica::follow_policy() {
   volume.policy = (co_await router.call(ShardId{0}, meta::FindVolume(settings.name))).policy;
   // Only the main reactor's shards are at hand, and the host may have none of them. The map tells it later.
   level = std::max(level, cluster::formats_of(node.map()).level);
@@ -64,7 +64,7 @@ Task<void> Replica::follow_policy() {
   co_return Result<void>();
 }
 
-Task<Buffer> Replica::send(ShardId shard, u16 kind, Buffer body) {
+Task<Result<Buffer>> Replica::send(ShardId shard, u16 kind, Buffer body) {
   struct Request {
     ~Request() {
       replica.in_flight_.erase(sequence);
@@ -88,7 +88,7 @@ Task<Buffer> Replica::send(ShardId shard, u16 kind, Buffer body) {
   co_return reply;
 }
 
-Task<void> Replica::repeat_until_done(ShardId shard, u16 kind, Buffer body) {
+Task<Result<void>> Replica::repeat_until_done(ShardId shard, u16 kind, Buffer body) {
   for (;;) {
     const auto turn = co_await scans_.acquire();
     const runtime::Instant began = env.now();
@@ -98,11 +98,11 @@ Task<void> Replica::repeat_until_done(ShardId shard, u16 kind, Buffer body) {
   }
 }
 
-Task<void> Replica::in_all_shards(u16 kind, Buffer body) {
+Task<Result<void>> Replica::in_all_shards(u16 kind, Buffer body) {
   // Shard 0 keeps the volume from being deleted, so it is the first to start and the last to end.
   const bool ends = kind == meta::DropReplica::kKind;
   if (!ends) co_await send(ShardId{0}, kind, body);
-  std::vector<Task<void>> calls;
+  std::vector<Task<Result<void>>> calls;
   for (u16 shard = ends ? 1 : 0; shard < shard_count; ++shard)
     calls.push_back(repeat_until_done(ShardId{shard}, kind, body));
   co_await run_all(&env, std::move(calls));
@@ -110,7 +110,7 @@ Task<void> Replica::in_all_shards(u16 kind, Buffer body) {
   co_return Result<void>();
 }
 
-Task<void> Replica::store_in(ShardId shard, meta::StoreRecords changes) {
+Task<Result<void>> Replica::store_in(ShardId shard, meta::StoreRecords changes) {
   constexpr std::size_t kMaxBytes = 1 << 20, kBindingBytes = 64;
   auto& [records, bindings, forget] = changes;
   auto binding = bindings.begin();
@@ -126,14 +126,14 @@ Task<void> Replica::store_in(ShardId shard, meta::StoreRecords changes) {
   co_return Result<void>();
 }
 
-Task<void> Replica::store_rows(std::map<ShardId, meta::StoreRecords> changes) {
-  std::vector<Task<void>> calls;
+Task<Result<void>> Replica::store_rows(std::map<ShardId, meta::StoreRecords> changes) {
+  std::vector<Task<Result<void>>> calls;
   for (auto& [shard, its] : changes) calls.push_back(store_in(shard, std::move(its)));
   return run_all(&env, std::move(calls));
 }
 
-Task<std::vector<u64>> Replica::queue_ends() {
-  std::vector<Task<net::TypedReply<QueueEnds::Reply>>> calls;
+Task<Result<std::vector<u64>>> Replica::queue_ends() {
+  std::vector<Task<Result<net::TypedReply<QueueEnds::Reply>>>> calls;
   for (const cluster::NodeView& each : node.map().nodes)
     if (each.state == cluster::NodeState::up)
       calls.push_back(net::call(node.client, each.address, QueueEnds{volume.id}, 1s));
@@ -150,13 +150,13 @@ Task<std::vector<u64>> Replica::queue_ends() {
   co_return ends;
 }
 
-Task<meta::FragmentMap> Replica::fragments(InodeId directory) {
+Task<Result<meta::FragmentMap>> Replica::fragments(InodeId directory) {
   auto reply = co_await router.call(directory.shard(), meta::ReadFragments(directory));
   if (reply.inode.volume != volume.id) co_return fail(Errc::stale);
   co_return std::move(reply.fragments);
 }
 
-Task<Replica::Listing> Replica::list(InodeId directory, u64 cookie, u32 max) {
+Task<Result<Replica::Listing>> Replica::list(InodeId directory, u64 cookie, u32 max) {
   const meta::FragmentMap map = co_await fragments(directory);
   Listing listing{{}, cookie};
   do {
@@ -169,7 +169,7 @@ Task<Replica::Listing> Replica::list(InodeId directory, u64 cookie, u32 max) {
   co_return listing;
 }
 
-Task<std::shared_ptr<void>> Replica::reserve(u64 bytes) {
+Task<Result<std::shared_ptr<void>>> Replica::reserve(u64 bytes) {
   using Outcome = data::SpaceReservation::Outcome;
   data::SpaceReservation* const space = chunks->reservation();
   const auto nothing_buffered = [] { return u64{0}; };
@@ -185,7 +185,7 @@ Task<std::shared_ptr<void>> Replica::reserve(u64 bytes) {
   co_return std::shared_ptr<void>(nullptr, [space, bytes](void*) { space->end_write(bytes); });
 }
 
-Task<meta::Snapshot> Replica::take_snapshot(std::string prefix) {
+Task<Result<meta::Snapshot>> Replica::take_snapshot(std::string prefix) {
   const u64 token = env.random().next();
   const meta::CreateSnapshot create{.volume = volume.id,
                                     .name = fmt::format("{}{:016x}", prefix, token),
@@ -199,7 +199,7 @@ Task<meta::Snapshot> Replica::take_snapshot(std::string prefix) {
   co_return snapshot;
 }
 
-Task<void> Replica::count_conflicts() {
+Task<Result<void>> Replica::count_conflicts() {
   constexpr u32 kMaxCountedEntries = 4096;
   const InodeId root = volume.root;
   const InodeId holder = holder_of(root, co_await fragments(root), meta::cookie_of(kConflictDirectory));
@@ -212,7 +212,7 @@ Task<void> Replica::count_conflicts() {
   co_return Result<void>();
 }
 
-Task<void> Replica::hold(std::vector<InodeId> inodes, std::vector<InodeId> released) {
+Task<Result<void>> Replica::hold(std::vector<InodeId> inodes, std::vector<InodeId> released) {
   std::map<ShardId, meta::HoldOpen> by_shard;
   for (const InodeId inode : inodes) by_shard[inode.shard()].inodes.push_back(inode);
   for (const InodeId inode : released) by_shard[inode.shard()].released.push_back(inode);
@@ -223,11 +223,11 @@ Task<void> Replica::hold(std::vector<InodeId> inodes, std::vector<InodeId> relea
   co_return Result<void>();
 }
 
-Task<Replica::Answers<meta::FindFileUses>> Replica::find_uses(std::set<meta::LocalId> files) {
+Task<Result<Replica::Answers<meta::FindFileUses>>> Replica::find_uses(std::set<meta::LocalId> files) {
   std::map<ShardId, std::vector<meta::LocalId>> by_shard;
   for (const meta::LocalId& file : files) by_shard[shard_of(file)].push_back(file);
   Answers<meta::FindFileUses> uses;
-  std::vector<Task<void>> calls;
+  std::vector<Task<Result<void>>> calls;
   for (auto& [shard, its] : by_shard)
     calls.push_back(query_shard(shard, meta::FindFileUses{volume.id, std::move(its)}, &uses));
   for (const Result<void>& done : co_await runtime::join_all(env.executor(), std::move(calls)))

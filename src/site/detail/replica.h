@@ -15,10 +15,10 @@ namespace claudefs::site {
 using namespace std::chrono_literals;
 
 // Runs all to their end, and returns the first error.
-Task<void> run_all(runtime::Env* env, std::vector<Task<void>> tasks);
+Task<Result<void>> run_all(runtime::Env* env, std::vector<Task<Result<void>>> tasks);
 
 // Those of a volume after `after`, oldest first.
-Task<std::vector<meta::Snapshot>> list_snapshots(cluster::Router* router, meta::SnapshotRef after);
+Task<Result<std::vector<meta::Snapshot>>> list_snapshots(cluster::Router* router, meta::SnapshotRef after);
 
 // To a node: the ends of the queues in the shards that it leads. It wakes no idle shard.
 struct QueueEnds {
@@ -36,40 +36,40 @@ struct PairState;
 class Replica {
  public:
   Replica(const Service::Parts& node, PairedVolume settings);
-  Task<void> open();
-  Task<void> in_all_shards(u16 kind, Buffer body);  // until each is done
-  Task<void> follow_policy();
-  Task<void> count_conflicts();
+  Task<Result<void>> open();
+  Task<Result<void>> in_all_shards(u16 kind, Buffer body);  // until each is done
+  Task<Result<void>> follow_policy();
+  Task<Result<void>> count_conflicts();
 
   // If its outcome stays unknown, the agent must start over: only that fences the request.
   template <class Op>
-  Task<typename Op::Reply> command(ShardId shard, Op op) {
+  Task<Result<typename Op::Reply>> command(ShardId shard, Op op) {
     co_return wire::decode<typename Op::Reply>(co_await send(shard, Op::kKind, wire::encode(op)));
   }
   template <class Op>
   using Answers = std::map<typename Op::Key, typename Op::Value>;
   template <class Op>
-  Task<Answers<Op>> query(std::set<typename Op::Key> keys, bool with_data = false);
+  Task<Result<Answers<Op>>> query(std::set<typename Op::Key> keys, bool with_data = false);
   template <class Op>
-  Task<void> query_shard(ShardId shard, Op op, Answers<Op>* answers);
+  Task<Result<void>> query_shard(ShardId shard, Op op, Answers<Op>* answers);
   // These join and split records that exceed a row. A record must be read before it is replaced.
-  Task<Answers<meta::ReadRecords>> read_records(std::set<ObjectId> ids);
-  Task<void> store(std::map<ShardId, meta::StoreRecords> changes);
+  Task<Result<Answers<meta::ReadRecords>>> read_records(std::set<ObjectId> ids);
+  Task<Result<void>> store(std::map<ShardId, meta::StoreRecords> changes);
 
-  Task<std::vector<u64>> queue_ends();
-  Task<meta::FragmentMap> fragments(InodeId directory);
+  Task<Result<std::vector<u64>>> queue_ends();
+  Task<Result<meta::FragmentMap>> fragments(InodeId directory);
   struct Listing {
     std::vector<meta::Dentry> entries;
     u64 next = 0;  // 0: the end
   };
-  Task<Listing> list(InodeId directory, u64 cookie, u32 max);
+  Task<Result<Listing>> list(InodeId directory, u64 cookie, u32 max);
   // As a mount does, for bytes that are stored while the result lives. Errors: no_space.
-  Task<std::shared_ptr<void>> reserve(u64 bytes);
-  Task<meta::Snapshot> take_snapshot(std::string prefix);  // a temporary one, whose name begins so
+  Task<Result<std::shared_ptr<void>>> reserve(u64 bytes);
+  Task<Result<meta::Snapshot>> take_snapshot(std::string prefix);  // a temporary one, whose name begins so
   // Keeps files from being purged for some seconds.
-  Task<void> hold(std::vector<InodeId> inodes, std::vector<InodeId> released = {});
+  Task<Result<void>> hold(std::vector<InodeId> inodes, std::vector<InodeId> released = {});
   // Leaves out what a leader of an older release cannot answer.
-  Task<Answers<meta::FindFileUses>> find_uses(std::set<meta::LocalId> files);
+  Task<Result<Answers<meta::FindFileUses>>> find_uses(std::set<meta::LocalId> files);
 
   ShardId shard_of(ObjectId id) const { return ShardId{static_cast<u16>(id.low % shard_count)}; }
   static ShardId shard_of(const meta::LocalId& local) { return local.inode.shard(); }
@@ -93,10 +93,10 @@ class Replica {
   std::map<u64, const PairState*> pairs;  // by link
 
  private:
-  Task<Buffer> send(ShardId shard, u16 kind, Buffer body);
-  Task<void> repeat_until_done(ShardId shard, u16 kind, Buffer body);
-  Task<void> store_rows(std::map<ShardId, meta::StoreRecords> changes);
-  Task<void> store_in(ShardId shard, meta::StoreRecords changes);
+  Task<Result<Buffer>> send(ShardId shard, u16 kind, Buffer body);
+  Task<Result<void>> repeat_until_done(ShardId shard, u16 kind, Buffer body);
+  Task<Result<void>> store_rows(std::map<ShardId, meta::StoreRecords> changes);
+  Task<Result<void>> store_in(ShardId shard, meta::StoreRecords changes);
 
   meta::OpenSessionReply session_;
   u64 sequence_ = 0;
@@ -110,11 +110,11 @@ class Replica {
 InodeId holder_of(InodeId directory, const meta::FragmentMap& fragments, u64 cookie);
 
 template <class Op>
-Task<Replica::Answers<Op>> Replica::query(std::set<typename Op::Key> keys, bool with_data) {
+Task<Result<Replica::Answers<Op>>> Replica::query(std::set<typename Op::Key> keys, bool with_data) {
   std::map<ShardId, std::vector<typename Op::Key>> by_shard;
   for (const auto& key : keys) by_shard[shard_of(key)].push_back(key);
   Answers<Op> answers;
-  std::vector<Task<void>> calls;
+  std::vector<Task<Result<void>>> calls;
   for (auto& [shard, its] : by_shard)
     calls.push_back(query_shard(shard, Op{volume.id, std::move(its), with_data}, &answers));
   co_await run_all(&env, std::move(calls));
@@ -122,7 +122,7 @@ Task<Replica::Answers<Op>> Replica::query(std::set<typename Op::Key> keys, bool 
 }
 
 template <class Op>
-Task<void> Replica::query_shard(ShardId shard, Op op, Answers<Op>* answers) {
+Task<Result<void>> Replica::query_shard(ShardId shard, Op op, Answers<Op>* answers) {
   // A reply may end early, and the remaining keys are then sent again.
   constexpr std::size_t kMaxKeysPerCall = 1024;
   const std::vector<typename Op::Key> keys = std::move(op.keys);

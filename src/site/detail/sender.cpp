@@ -22,7 +22,7 @@ u64 milliseconds_between(Hlc from, Hlc to) {
 
 }  // namespace
 
-Task<void> Sender::requeue(std::vector<ObjectId> ids) {
+Task<Result<void>> Sender::requeue(std::vector<ObjectId> ids) {
   const std::set<ObjectId> wanted(ids.begin(), ids.end());
   std::map<ShardId, meta::StoreRecords> changes;
   for (const auto& [id, row] : co_await replica_.query<meta::ReadRecords>(wanted))
@@ -32,7 +32,7 @@ Task<void> Sender::requeue(std::vector<ObjectId> ids) {
 }
 
 // A deleted file counts towards its quotas while it is held.
-Task<void> Sender::release_all_but(std::vector<InodeId> reading) {
+Task<Result<void>> Sender::release_all_but(std::vector<InodeId> reading) {
   std::erase_if(reading, [&](InodeId inode) { return inode.shard().value >= replica_.shard_count; });
   std::vector<InodeId> released;
   being_read_ = std::set(reading.begin(), reading.end());
@@ -48,7 +48,7 @@ Hlc Sender::queued_since(const meta::QueueEntry& entry) const {
   return earlier == passed_over_.end() ? entry.at : earlier->second;
 }
 
-Task<Sender::Queued> Sender::read_queues(Pull::Reply* reply, runtime::Duration wait) {
+Task<Result<Sender::Queued>> Sender::read_queues(Pull::Reply* reply, runtime::Duration wait) {
   std::vector<u64>& cursor = reply->next.shards;
   std::vector<ShardId> behind;
   for (const runtime::Instant deadline = replica_.env.now() + wait;;
@@ -58,7 +58,7 @@ Task<Sender::Queued> Sender::read_queues(Pull::Reply* reply, runtime::Duration w
       if (ends[shard] != cursor[shard]) behind.emplace_back(shard);
     if (!behind.empty() || replica_.env.now() >= deadline) break;
   }
-  std::vector<Task<meta::ReadQueue::Reply>> calls;
+  std::vector<Task<Result<meta::ReadQueue::Reply>>> calls;
   for (const ShardId shard : behind) {
     const auto share = static_cast<u32>(std::max<std::size_t>(1, kMaxBatch / behind.size()));
     calls.push_back(
@@ -98,7 +98,7 @@ Offer Sender::offer_of(const View::Node& node) const {
   return offer;
 }
 
-Task<void> Sender::make_offers(Pull request, Queued queued, Pull::Reply* reply) {
+Task<Result<void>> Sender::make_offers(Pull request, Queued queued, Pull::Reply* reply) {
   const auto alone = co_await replica_.mutex.lock();
   meta::SnapshotId snapshot;
   if (request.from_snapshot) {
@@ -159,7 +159,7 @@ Task<void> Sender::make_offers(Pull request, Queued queued, Pull::Reply* reply) 
   co_return co_await replica_.hold(std::move(to_be_read)).result();
 }
 
-Task<Pull::Reply> Sender::pull(Pull request) {
+Task<Result<Pull::Reply>> Sender::pull(Pull request) {
   // Before any change gets a stamp from a wrong clock.
   const Hlc now = replica_.now();
   if (const u64 skew = milliseconds_between(std::min(now, request.now), std::max(now, request.now));
@@ -193,7 +193,7 @@ Task<Pull::Reply> Sender::pull(Pull request) {
   co_return reply;
 }
 
-Task<ListFiles::Reply> Sender::list_files(ListFiles request, bool is_remote) {
+Task<Result<ListFiles::Reply>> Sender::list_files(ListFiles request, bool is_remote) {
   Replica::Listing listing{{{"", replica_.volume.root}}};
   if (request.directory != InodeId{})
     listing = co_await replica_.list(request.directory, request.cookie, 512);
@@ -214,7 +214,7 @@ Task<ListFiles::Reply> Sender::list_files(ListFiles request, bool is_remote) {
 }
 
 template <class M>
-Task<Buffer> Sender::read_content(Buffer body) {
+Task<Result<Buffer>> Sender::read_content(Buffer body) {
   const M request = co_await wire::decode<M>(body);
   const meta::SnapshotId snapshot = request.file.snapshot;
   const bool is_for_point = snapshot != meta::SnapshotId{} && !snapshots_.contains(snapshot);
@@ -226,7 +226,7 @@ Task<Buffer> Sender::read_content(Buffer body) {
   co_return wire::encode(reply);
 }
 
-Task<Buffer> Sender::serve(u16 method, Buffer body, bool is_remote) {
+Task<Result<Buffer>> Sender::serve(u16 method, Buffer body, bool is_remote) {
   if (method == GetBacklog::kMethod) co_return wire::encode(co_await progress());
   if (method == Checksum::kMethod) co_return co_await read_content<Checksum>(body).result();
   if (method == ListFiles::kMethod)
@@ -249,7 +249,7 @@ Task<Buffer> Sender::serve(u16 method, Buffer body, bool is_remote) {
   co_return wire::encode(co_await pull(co_await wire::decode<Pull>(body)));
 }
 
-Task<void> Sender::maintain() {
+Task<Result<void>> Sender::maintain() {
   const std::set<InodeId> read = std::exchange(being_read_, {});
   co_await replica_.hold(std::vector(read.begin(), read.end()));
   meta::DeleteSnapshots unused{replica_.volume.id};
@@ -260,7 +260,7 @@ Task<void> Sender::maintain() {
   co_return co_await points_.maintain().result();
 }
 
-Task<Progress> Sender::progress() {
+Task<Result<Progress>> Sender::progress() {
   const std::vector<u64> ends = co_await replica_.queue_ends();
   // A pull may come while the queues are read.
   const Report reported = reported_;
@@ -268,7 +268,7 @@ Task<Progress> Sender::progress() {
   sent.resize(ends.size());
   Progress out{reported.parked};
   if (reported.parked != 0) out.lag_ms = reported.progress.lag_ms + (replica_.env.now() - reported.at) / 1ms;
-  std::vector<Task<meta::ReadQueue::Reply>> calls;
+  std::vector<Task<Result<meta::ReadQueue::Reply>>> calls;
   for (u16 shard = 0; shard < replica_.shard_count; ++shard)
     if (ends[shard] > sent[shard])
       calls.push_back(

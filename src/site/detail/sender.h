@@ -8,23 +8,23 @@ namespace claudefs::site {
 class Sender {
  public:
   Sender(Replica& replica, PairState& state) : replica_(replica), state_(state) {}
-  Task<Buffer> serve(u16 method, Buffer body, bool is_remote);
-  Task<void> maintain();  // every few seconds
-  Task<Progress> progress();
+  Task<Result<Buffer>> serve(u16 method, Buffer body, bool is_remote);
+  Task<Result<void>> maintain();  // every few seconds
+  Task<Result<Progress>> progress();
   std::vector<WaitingChange> oldest_waiting() const;
 
  private:
-  Task<Pull::Reply> pull(Pull request);
-  Task<void> requeue(std::vector<ObjectId> ids);
+  Task<Result<Pull::Reply>> pull(Pull request);
+  Task<Result<void>> requeue(std::vector<ObjectId> ids);
   using Queued = std::map<meta::LocalId, Hlc>;  // since when
-  Task<void> release_all_but(std::vector<InodeId> reading);
+  Task<Result<void>> release_all_but(std::vector<InodeId> reading);
   Hlc queued_since(const meta::QueueEntry& entry) const;
-  Task<Queued> read_queues(Pull::Reply* reply, runtime::Duration wait);
-  Task<void> make_offers(Pull request, Queued queued, Pull::Reply* reply);
+  Task<Result<Queued>> read_queues(Pull::Reply* reply, runtime::Duration wait);
+  Task<Result<void>> make_offers(Pull request, Queued queued, Pull::Reply* reply);
   Offer offer_of(const View::Node& node) const;
-  Task<ListFiles::Reply> list_files(ListFiles request, bool is_remote);
+  Task<Result<ListFiles::Reply>> list_files(ListFiles request, bool is_remote);
   template <class M>
-  Task<Buffer> read_content(Buffer body);
+  Task<Result<Buffer>> read_content(Buffer body);
 
   Replica& replica_;
   PairState& state_;

@@ -31,7 +31,7 @@ class ServiceImpl final : public Service {
     parts_.shards.add_alert_source(std::bind_front(&ServiceImpl::add_alerts, this));
   }
 
-  runtime::Task<void> run(net::Server* server) override {
+  Task<void> run(net::Server* server) override {
     Running running(*this, *server);
     for (;;) {
       co_await runtime::sleep_until_round(env_.executor(), 1s);
@@ -95,7 +95,7 @@ class ServiceImpl final : public Service {
     return running_->agents.at(catalog_.pairs.at(link).volume).peer(link);
   }
 
-  Task<net::Reply> join(u64 token, net::Request request) {
+  Task<Result<net::Reply>> join(u64 token, net::Request request) {
     (void)co_await parts_.router.refresh().result();
     const Join::Reply reply =
         co_await accept_join(Admin(env_, parts_.router), token, co_await wire::decode<Join>(request.body));
@@ -103,7 +103,7 @@ class ServiceImpl final : public Service {
     co_return pack_reply(wire::encode(reply));
   }
 
-  runtime::Task<void> serve_token(StreamPtr stream, u64 id, std::string secret) {
+  Task<void> serve_token(StreamPtr stream, u64 id, std::string secret) {
     net::MethodTable methods;
     methods.add(Join::kMethod, std::bind_front(&ServiceImpl::join, this, id));
     const auto link = co_await net::Link::open(&env_, std::move(stream), std::move(secret), &methods, false);
@@ -111,13 +111,13 @@ class ServiceImpl final : public Service {
       co_await env_.executor().sleep(1s);
   }
 
-  runtime::Task<void> wait_at_conduit(u64 id, Token token) {
+  Task<void> wait_at_conduit(u64 id, Token token) {
     if (Result<StreamPtr> stream = co_await dial(&env_, token.conduit, Preamble(Role::acceptor, id)))
       co_await serve_token(std::move(*stream), id, token.secret);
     running_->dialled_tokens.erase(id);
   }
 
-  runtime::Task<void> attend(StreamPtr stream, std::string received) {
+  Task<void> attend(StreamPtr stream, std::string received) {
     const Result<Preamble> preamble = co_await read_preamble(&env_, stream.get(), std::move(received));
     if (!preamble) co_return;
     const u64 link = preamble->link;
@@ -162,7 +162,7 @@ class ServiceImpl final : public Service {
     return all;
   }
 
-  Task<Buffer> route(u16 kind, Buffer body) {
+  Task<Result<Buffer>> route(u16 kind, Buffer body) {
     co_await parts_.shards.barrier(kHomeShard);
     if (kind == GetSiteStatus::kKind) co_await host_.refresh();
     if (running_ == nullptr || !parts_.shards.leads(kHomeShard)) co_return fail(Errc::not_leader);
@@ -188,14 +188,14 @@ class ServiceImpl final : public Service {
                    reply.error().text);
   }
 
-  Task<net::Reply> answer_leader(net::Request forwarded) {
+  Task<Result<net::Reply>> answer_leader(net::Request forwarded) {
     const auto request = co_await wire::decode<cluster::ShardRequest>(forwarded.body);
     auto step = request.kind == AskSite::kKind ? ask(request.body) : status();
     co_return net::Reply(co_await std::move(step));
   }
 
-  Task<Buffer> status() {
-    std::vector<Task<Buffer>> calls;
+  Task<Result<Buffer>> status() {
+    std::vector<Task<Result<Buffer>>> calls;
     std::map<u64, std::size_t> asked;
     for (const auto& [link, pair] : catalog_.pairs)
       if (Peer* peer = find_peer(link)) {
@@ -220,7 +220,7 @@ class ServiceImpl final : public Service {
   }
 
   // The router would retry `unavailable` for a minute.
-  Task<Buffer> ask(Buffer body) {
+  Task<Result<Buffer>> ask(Buffer body) {
     const auto request = co_await wire::decode<AskSite>(body);
     Peer* const peer = find_peer(request.link);
     Result<Buffer> reply = fail(Errc::unavailable, "the pair is not running; see `claudefs site status`");
@@ -271,7 +271,7 @@ class ServiceImpl final : public Service {
   std::map<VolumeId, std::string> failures_;
 };
 
-Task<net::TypedReply<QueueEnds::Reply>> queue_ends(meta::ShardService* shards, QueueEnds request) {
+Task<Result<net::TypedReply<QueueEnds::Reply>>> queue_ends(meta::ShardService* shards, QueueEnds request) {
   net::TypedReply<QueueEnds::Reply> reply;
   for (const ShardId shard : shards->led())
     if (const std::optional<u64> end = meta::queue_end(shards->machine(shard)->reader(), request.volume))

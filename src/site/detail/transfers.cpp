@@ -73,7 +73,7 @@ void Transfers::remove(ObjectId id, bool applied) {
   progress_.notify_all();
 }
 
-Task<void> Transfers::note_refusal(ObjectId id, Error why, Payer payer, u64 growth) {
+Task<Result<void>> Transfers::note_refusal(ObjectId id, Error why, Payer payer, u64 growth) {
   Transfer* const transfer = find(id);
   if (transfer == nullptr || !transfer->outcome || !*transfer->outcome) co_return Result<void>();
   if (transfer->refusal)
@@ -103,7 +103,7 @@ Result<void> Transfers::check_quota(const Payer& payer, u64 growth) const {
   return fail(*all_.at(refused->second.second).refusal);
 }
 
-runtime::Task<void> Transfers::wait(std::set<ObjectId> ids, runtime::Instant deadline) {
+Task<void> Transfers::wait(std::set<ObjectId> ids, runtime::Instant deadline) {
   for (const ObjectId id : ids)
     while (find(id) != nullptr && !find(id)->outcome)
       if (!co_await progress_.wait_until(deadline)) co_return;
@@ -129,7 +129,7 @@ u64 Transfers::bytes_left() const {
   return left;
 }
 
-Task<void> Transfers::maintain() {
+Task<Result<void>> Transfers::maintain() {
   std::vector<InodeId> unnamed;
   std::vector<ObjectId> expired;
   for (const auto& [id, transfer] : all_) {
@@ -143,10 +143,10 @@ Task<void> Transfers::maintain() {
   co_return Result<void>();
 }
 
-runtime::Task<void> Transfers::run(Transfer* transfer) {
+Task<void> Transfers::run(Transfer* transfer) {
   runtime::Semaphore::Permit turn;
   if (is_large_transfer(transfer->size)) turn = co_await large_.acquire();
-  std::vector<Task<void>> lanes;
+  std::vector<Task<Result<void>>> lanes;
   while (lanes.size() < kLanes && lanes.size() * kWindowBytes < transfer->size)
     lanes.push_back(run_lane(transfer));
   transfer->outcome = co_await run_all(&replica_.env, std::move(lanes));
@@ -155,7 +155,7 @@ runtime::Task<void> Transfers::run(Transfer* transfer) {
   progress_.notify_all();
 }
 
-runtime::Task<runtime::Semaphore::Permit> Transfers::admit(u64 bytes) {
+Task<runtime::Semaphore::Permit> Transfers::admit(u64 bytes) {
   const auto first_in_line = co_await admission_.lock();
   co_return co_await memory_.acquire(std::max(bytes * kBytesInFlight / budget_, kLeastWeight));
 }
@@ -166,7 +166,7 @@ void Transfers::adjust_budget(u64 bytes, runtime::Instant began) {
                        kBytesInFlight);
 }
 
-Task<void> Transfers::run_lane(Transfer* transfer) {
+Task<Result<void>> Transfers::run_lane(Transfer* transfer) {
   while (transfer->next < transfer->size) {
     const u64 offset = std::exchange(transfer->next, transfer->next + kWindowBytes);
     const u64 bytes = std::min(kWindowBytes, transfer->size - offset);
@@ -189,7 +189,7 @@ Task<void> Transfers::run_lane(Transfer* transfer) {
   co_return Result<void>();
 }
 
-Task<void> Transfers::fetch_window(Transfer* transfer, u64 offset) {
+Task<Result<void>> Transfers::fetch_window(Transfer* transfer, u64 offset) {
   const codec::ChunkHash known =
       transfer->known.contains(offset) ? transfer->known[offset] : codec::ChunkHash{};
   ListPieces::Reply listed =
@@ -215,8 +215,8 @@ Task<void> Transfers::fetch_window(Transfer* transfer, u64 offset) {
 
 // An image refers to all that the live volume has. With ordinary pins, no new file's space could be freed for
 // ten minutes.
-Task<meta::ContentDelta> Transfers::fetch_delta(FileVersion file, u64 size, u64 offset, InodeId base,
-                                                Twin twin) {
+Task<Result<meta::ContentDelta>> Transfers::fetch_delta(FileVersion file, u64 size, u64 offset, InodeId base,
+                                                        Twin twin) {
   const u64 bytes = std::min(kWindowBytes, size - offset);
   auto first_in_line = co_await image_admission_.lock();
   const auto memory = co_await admit(bytes);
@@ -231,7 +231,7 @@ Task<meta::ContentDelta> Transfers::fetch_delta(FileVersion file, u64 size, u64 
   co_return delta;
 }
 
-runtime::Task<void> Transfers::wait_until_applied(ObjectId id) {
+Task<void> Transfers::wait_until_applied(ObjectId id) {
   if (find(id) == nullptr) co_return;
   const std::set<ObjectId> ids{id};
   co_await wait(ids, runtime::Instant::never());
@@ -243,8 +243,9 @@ runtime::Task<void> Transfers::wait_until_applied(ObjectId id) {
 }
 
 // Gives `delta` the pieces of [offset, end), and holes between them.
-Task<void> Transfers::add_pieces(FileVersion file, std::vector<Piece> pieces, u64 offset, u64 end,
-                                 FileVersion base, Twin twin, meta::ContentDelta* delta, bool pins_briefly) {
+Task<Result<void>> Transfers::add_pieces(FileVersion file, std::vector<Piece> pieces, u64 offset, u64 end,
+                                         FileVersion base, Twin twin, meta::ContentDelta* delta,
+                                         bool pins_briefly) {
   const auto punch = [&](u64 from, u64 to) {
     if (from < to && base.inode != InodeId{}) delta->holes.push_back({from, to - from});
   };
@@ -286,7 +287,7 @@ Task<void> Transfers::add_pieces(FileVersion file, std::vector<Piece> pieces, u6
 }
 
 // What cannot be read here is fetched.
-Task<std::map<u64, Buffer>> Transfers::match_pieces(Window window, const std::vector<Piece>* pieces) {
+Task<Result<std::map<u64, Buffer>>> Transfers::match_pieces(Window window, const std::vector<Piece>* pieces) {
   const Result<Buffer> data = co_await read_window(&replica_, window).result();
   std::vector<Buffer> parts;
   for (const Piece& piece : *pieces)
@@ -299,7 +300,8 @@ Task<std::map<u64, Buffer>> Transfers::match_pieces(Window window, const std::ve
   co_return same;
 }
 
-Task<std::vector<Piece>> Transfers::drop_unchanged(FileVersion base, u64 offset, std::vector<Piece> pieces) {
+Task<Result<std::vector<Piece>>> Transfers::drop_unchanged(FileVersion base, u64 offset,
+                                                           std::vector<Piece> pieces) {
   const Window window = co_await load_window(&replica_, base, offset);
   std::set<std::pair<u64, codec::ChunkHash>> present;
   for (const meta::Extent& extent : window.extents)
@@ -336,8 +338,8 @@ void Transfers::refer_to_draft(ObjectId id, std::vector<Piece>& pieces, meta::Co
   });
 }
 
-Task<std::vector<Piece>> Transfers::refer_to_stored(std::vector<Piece> pieces, meta::ContentDelta* delta,
-                                                    bool briefly) {
+Task<Result<std::vector<Piece>>> Transfers::refer_to_stored(std::vector<Piece> pieces,
+                                                            meta::ContentDelta* delta, bool briefly) {
   std::vector<codec::ChunkHash> hashes;
   for (const Piece& piece : pieces)
     if (piece.length > meta::kInlineMax) hashes.push_back(piece.hash);
@@ -356,8 +358,8 @@ Task<std::vector<Piece>> Transfers::refer_to_stored(std::vector<Piece> pieces, m
   co_return pieces;
 }
 
-Task<void> Transfers::fetch_pieces(FileVersion file, std::vector<Piece> pieces, std::map<u64, Buffer> local,
-                                   meta::ContentDelta* delta) {
+Task<Result<void>> Transfers::fetch_pieces(FileVersion file, std::vector<Piece> pieces,
+                                           std::map<u64, Buffer> local, meta::ContentDelta* delta) {
   ReadPieces request{file};
   std::vector<Piece> missing;
   u64 total = 0;

@@ -39,41 +39,43 @@ class Transfers {
              ShardId shard);
   void remove(ObjectId id, bool applied);
   // Keeps the content if there is room. `growth` is what it would add to the payer's usage.
-  Task<void> note_refusal(ObjectId id, Error why, Payer payer, u64 growth);
+  Task<Result<void>> note_refusal(ObjectId id, Error why, Payer payer, u64 growth);
   // Fails while a quota refuses a file of this payer that needs no more, so that none is fetched in vain.
   Result<void> check_quota(const Payer& payer, u64 growth) const;
   void set_parked(ObjectId id, bool is_parked);  // drops complete content if too much is kept
-  runtime::Task<void> wait(std::set<ObjectId> ids, runtime::Instant deadline);
+  Task<void> wait(std::set<ObjectId> ids, runtime::Instant deadline);
   std::vector<ObjectId> finished() const;
   std::vector<InodeId> sources() const;  // the other site's files that are still to be read
   u64 bytes_left() const;
-  Task<void> maintain();  // every few seconds
+  Task<Result<void>> maintain();  // every few seconds
 
   // For recovery images. Returns what gives the file `base` one window of the other site's version. Content
   // that `base`, the twin or any chunk here has is not fetched. Both may be 0.
-  Task<meta::ContentDelta> fetch_delta(FileVersion file, u64 size, u64 offset, InodeId base, Twin twin);
-  runtime::Task<void> wait_until_applied(ObjectId id);  // if it is being transferred
+  Task<Result<meta::ContentDelta>> fetch_delta(FileVersion file, u64 size, u64 offset, InodeId base,
+                                               Twin twin);
+  Task<void> wait_until_applied(ObjectId id);  // if it is being transferred
   // Outlasts a cut link or a pause, so that a large file does not start over.
   template <class M>
-  Task<typename M::Reply> ask(M request);
+  Task<Result<typename M::Reply>> ask(M request);
 
  private:
   void free_slot(const Transfer& transfer);
-  runtime::Task<void> run(Transfer* transfer);
-  Task<void> run_lane(Transfer* transfer);
-  Task<void> fetch_window(Transfer* transfer, u64 offset);
-  runtime::Task<runtime::Semaphore::Permit> admit(u64 bytes);
+  Task<void> run(Transfer* transfer);
+  Task<Result<void>> run_lane(Transfer* transfer);
+  Task<Result<void>> fetch_window(Transfer* transfer, u64 offset);
+  Task<runtime::Semaphore::Permit> admit(u64 bytes);
   void adjust_budget(u64 bytes, runtime::Instant began);
-  Task<void> add_pieces(FileVersion file, std::vector<Piece> pieces, u64 offset, u64 end, FileVersion base,
-                        Twin twin, meta::ContentDelta* delta, bool pins_briefly = false);
+  Task<Result<void>> add_pieces(FileVersion file, std::vector<Piece> pieces, u64 offset, u64 end,
+                                FileVersion base, Twin twin, meta::ContentDelta* delta,
+                                bool pins_briefly = false);
   // The bytes of a local file's window at the places of those pieces that it has, by their offset.
-  Task<std::map<u64, Buffer>> match_pieces(Window window, const std::vector<Piece>* pieces);
-  Task<std::vector<Piece>> drop_unchanged(FileVersion base, u64 offset, std::vector<Piece> pieces);
+  Task<Result<std::map<u64, Buffer>>> match_pieces(Window window, const std::vector<Piece>* pieces);
+  Task<Result<std::vector<Piece>>> drop_unchanged(FileVersion base, u64 offset, std::vector<Piece> pieces);
   void refer_to_draft(ObjectId id, std::vector<Piece>& pieces, meta::ContentDelta& delta);
-  Task<std::vector<Piece>> refer_to_stored(std::vector<Piece> pieces, meta::ContentDelta* delta,
-                                           bool briefly);
-  Task<void> fetch_pieces(FileVersion file, std::vector<Piece> pieces, std::map<u64, Buffer> local,
-                          meta::ContentDelta* delta);
+  Task<Result<std::vector<Piece>>> refer_to_stored(std::vector<Piece> pieces, meta::ContentDelta* delta,
+                                                   bool briefly);
+  Task<Result<void>> fetch_pieces(FileVersion file, std::vector<Piece> pieces, std::map<u64, Buffer> local,
+                                  meta::ContentDelta* delta);
 
   Replica& replica_;
   const Remote& remote_;
@@ -94,7 +96,7 @@ class Transfers {
 };
 
 template <class M>
-Task<typename M::Reply> Transfers::ask(M request) {
+Task<Result<typename M::Reply>> Transfers::ask(M request) {
   for (;;) {
     Result<typename M::Reply> reply = fail(Errc::unavailable);
     if (!traffic_.paused) reply = co_await remote_.call(request).result();

@@ -23,7 +23,7 @@ struct Packed {
   static auto fields(auto& self) { return field_list(self.by, self.plain_bytes); }
 };
 
-Task<std::string> read_up_to(runtime::Stream* stream, std::string text, std::size_t size) {
+Task<Result<std::string>> read_up_to(runtime::Stream* stream, std::string text, std::size_t size) {
   while (text.size() < size) {
     Buffer block = Buffer::allocate(size - text.size());
     const std::size_t got = co_await stream->read(block.mutable_span());
@@ -35,7 +35,7 @@ Task<std::string> read_up_to(runtime::Stream* stream, std::string text, std::siz
   co_return text;
 }
 
-runtime::Task<void> pump(runtime::Stream* from, runtime::Stream* to, u64* bytes) {
+Task<void> pump(runtime::Stream* from, runtime::Stream* to, u64* bytes) {
   for (;;) {
     Buffer block = Buffer::allocate(128 << 10);
     const std::size_t got = (co_await from->read(block.mutable_span())).value_or(0);
@@ -51,13 +51,13 @@ class MeteredStream final : public runtime::Stream {
   MeteredStream(runtime::Env& env, StreamPtr under, std::shared_ptr<Traffic> traffic)
       : env_(env), under_(std::move(under)), traffic_(std::move(traffic)) {}
 
-  Task<std::size_t> read(MutableByteSpan into) override {
+  Task<Result<std::size_t>> read(MutableByteSpan into) override {
     const std::size_t got = co_await under_->read(into.first(slice_of(into.size())));
     traffic_->received += got;
     co_await pace(&reads_, got);
     co_return got;
   }
-  Task<void> write(std::vector<Buffer> pieces) override {
+  Task<Result<void>> write(std::vector<Buffer> pieces) override {
     for (Buffer rest = Buffer::join(pieces); !rest.empty();) {
       const std::size_t length = slice_of(rest.size());
       co_await pace(&writes_, length);
@@ -74,7 +74,7 @@ class MeteredStream final : public runtime::Stream {
   std::size_t slice_of(std::size_t size) const {
     return traffic_->bandwidth == 0 ? size : std::min<u64>(size, traffic_->bandwidth / 16);
   }
-  runtime::Task<void> pace(runtime::Pacer* pacer, u64 bytes) {
+  Task<void> pace(runtime::Pacer* pacer, u64 bytes) {
     const runtime::Instant due = pacer->reserve(env_.now(), bytes, traffic_->bandwidth).end;
     if (due > env_.now()) co_await env_.executor().sleep_until(due);
   }
@@ -95,16 +95,16 @@ Result<Preamble> parse_preamble(std::string_view text) {
   return preamble;
 }
 
-Task<Preamble> read_preamble(runtime::Env* env, runtime::Stream* stream, std::string received) {
+Task<Result<Preamble>> read_preamble(runtime::Env* env, runtime::Stream* stream, std::string received) {
   co_return parse_preamble(co_await runtime::with_deadline(
       env->executor(), env->now() + 5s, read_up_to(stream, std::move(received), kPreambleBytes)));
 }
 
-Task<void> send_verdict(runtime::Stream* stream, Verdict verdict) {
+Task<Result<void>> send_verdict(runtime::Stream* stream, Verdict verdict) {
   return stream->write({Buffer::adopt(std::string(1, static_cast<char>(verdict)))});
 }
 
-Task<StreamPtr> send_preamble(runtime::Env* env, std::string address, Preamble preamble) {
+Task<Result<StreamPtr>> send_preamble(runtime::Env* env, std::string address, Preamble preamble) {
   StreamPtr stream = co_await runtime::with_deadline(env->executor(), env->now() + 3s,
                                                      env->network().connect(std::move(address)));
   co_await stream->write(std::vector(
@@ -112,7 +112,7 @@ Task<StreamPtr> send_preamble(runtime::Env* env, std::string address, Preamble p
   co_return stream;
 }
 
-Task<StreamPtr> dial(runtime::Env* env, std::string address, Preamble preamble) {
+Task<Result<StreamPtr>> dial(runtime::Env* env, std::string address, Preamble preamble) {
   StreamPtr stream = co_await send_preamble(env, std::move(address), preamble);
   const std::string answer = co_await runtime::with_deadline(env->executor(), env->now() + kDialTimeout,
                                                              read_up_to(stream.get(), "", 1));
@@ -130,7 +130,7 @@ Task<StreamPtr> dial(runtime::Env* env, std::string address, Preamble preamble) 
   co_return fail(Errc::unsupported, "it is neither a node nor a conduit");
 }
 
-runtime::Task<void> splice(runtime::Env* env, StreamPtr one, StreamPtr other, u64* bytes) {
+Task<void> splice(runtime::Env* env, StreamPtr one, StreamPtr other, u64* bytes) {
   runtime::Scope pumps(env->executor());
   pumps.spawn(pump(one.get(), other.get(), bytes));
   pumps.spawn(pump(other.get(), one.get(), bytes));
@@ -163,7 +163,7 @@ Result<Buffer> unpack_reply(const net::Reply& reply) {
 }
 
 // A reply may wait long behind others on a capped link. The connection notices a silent peer by itself.
-Task<Buffer> Remote::call_raw(u16 method, Buffer body) const {
+Task<Result<Buffer>> Remote::call_raw(u16 method, Buffer body) const {
   if (!is_open())
     co_return fail(Errc::unavailable, "the other site is not connected; see `claudefs site status`");
   co_return unpack_reply(co_await link->call(method, std::move(body), Buffer(), 30min));

@@ -20,13 +20,13 @@ struct Preamble {
 inline constexpr runtime::Duration kDialTimeout = std::chrono::seconds(15);
 
 Result<Preamble> parse_preamble(std::string_view text);
-Task<Preamble> read_preamble(runtime::Env* env, runtime::Stream* stream, std::string received);
-Task<void> send_verdict(runtime::Stream* stream, Verdict verdict);
-Task<StreamPtr> send_preamble(runtime::Env* env, std::string address, Preamble preamble);
+Task<Result<Preamble>> read_preamble(runtime::Env* env, runtime::Stream* stream, std::string received);
+Task<Result<void>> send_verdict(runtime::Stream* stream, Verdict verdict);
+Task<Result<StreamPtr>> send_preamble(runtime::Env* env, std::string address, Preamble preamble);
 // Also waits for the verdict. Errors: not_found, if the other end does not know the link.
-Task<StreamPtr> dial(runtime::Env* env, std::string address, Preamble preamble);
+Task<Result<StreamPtr>> dial(runtime::Env* env, std::string address, Preamble preamble);
 // Copies in both directions until one ends.
-runtime::Task<void> splice(runtime::Env* env, StreamPtr one, StreamPtr other, u64* bytes);
+Task<void> splice(runtime::Env* env, StreamPtr one, StreamPtr other, u64* bytes);
 
 struct Traffic {
   u64 bandwidth = 0;
@@ -43,9 +43,9 @@ Result<Buffer> unpack_reply(const net::Reply& reply);
 struct Remote {
   bool is_open() const { return link && link->is_open(); }
   // Errors: unavailable or connection_lost, and the handler's.
-  Task<Buffer> call_raw(u16 method, Buffer body) const;
+  Task<Result<Buffer>> call_raw(u16 method, Buffer body) const;
   template <class M>
-  Task<typename M::Reply> call(M request) const {
+  Task<Result<typename M::Reply>> call(M request) const {
     co_return wire::decode<typename M::Reply>(co_await call_raw(M::kMethod, wire::encode(request)));
   }
   std::unique_ptr<net::Link> link;

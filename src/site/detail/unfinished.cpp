@@ -16,7 +16,7 @@ bool may_come_through(const Replica& replica, const PairState& pair, const std::
 
 // While a site does not answer, the files that it wrote count as unfinished. One of an older release cannot
 // tell, and its files count as finished.
-Task<std::set<ObjectId>> ask_other_sites(Replica* replica, u64 except_link, AskUnfinished request) {
+Task<Result<std::set<ObjectId>>> ask_other_sites(Replica* replica, u64 except_link, AskUnfinished request) {
   std::set<ObjectId> unfinished;
   if (request.files.empty() || request.hops >= kMaxHops) co_return unfinished;
   ++request.hops;
@@ -34,7 +34,8 @@ Task<std::set<ObjectId>> ask_other_sites(Replica* replica, u64 except_link, AskU
 
 }  // namespace
 
-Task<meta::FindUnfinishedFiles::Reply> find_unfinished(Replica* replica, meta::FindUnfinishedFiles request) {
+Task<Result<meta::FindUnfinishedFiles::Reply>> find_unfinished(Replica* replica,
+                                                               meta::FindUnfinishedFiles request) {
   std::set<meta::LocalId> locals;
   for (const InodeId inode : request.inodes) locals.insert({inode});
   auto alone = co_await replica->mutex.lock();
@@ -53,7 +54,7 @@ Task<meta::FindUnfinishedFiles::Reply> find_unfinished(Replica* replica, meta::F
   co_return reply;
 }
 
-Task<AskUnfinished::Reply> answer(Replica* replica, u64 asking_link, AskUnfinished request) {
+Task<Result<AskUnfinished::Reply>> answer(Replica* replica, u64 asking_link, AskUnfinished request) {
   std::set<ObjectId> ids;
   for (const auto& [id, file] : request.files) ids.insert(id);
   auto alone = co_await replica->mutex.lock();

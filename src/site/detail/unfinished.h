@@ -5,7 +5,8 @@
 
 namespace claudefs::site {
 
-Task<meta::FindUnfinishedFiles::Reply> find_unfinished(Replica* replica, meta::FindUnfinishedFiles request);
-Task<AskUnfinished::Reply> answer(Replica* replica, u64 asking_link, AskUnfinished request);
+Task<Result<meta::FindUnfinishedFiles::Reply>> find_unfinished(Replica* replica,
+                                                               meta::FindUnfinishedFiles request);
+Task<Result<AskUnfinished::Reply>> answer(Replica* replica, u64 asking_link, AskUnfinished request);
 
 }  // namespace claudefs::site

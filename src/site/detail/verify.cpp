@@ -19,9 +19,9 @@ class Verifier {
         progress_(std::move(progress)),
         memory_(admin.env.executor(), kChecksumBytes) {}
 
-  Task<Verified> run() {
+  Task<Result<Verified>> run() {
     for (directories_.emplace_back(); !directories_.empty();) {
-      std::vector<Task<void>> calls;
+      std::vector<Task<Result<void>>> calls;
       for (; !directories_.empty() && calls.size() < kDirectoriesAtOnce; directories_.pop_back())
         calls.push_back(compare_directory(std::move(directories_.back())));
       co_await run_all(&admin_.env, std::move(calls));
@@ -39,7 +39,7 @@ class Verifier {
   };
 
   template <class M>
-  Task<typename M::Reply> ask(bool remote, M request) {
+  Task<Result<typename M::Reply>> ask(bool remote, M request) {
     // A long comparison outlasts a new leader or connection.
     for (const runtime::Instant deadline = admin_.env.now() + 30s;;
          co_await admin_.env.executor().sleep(1s)) {
@@ -50,7 +50,7 @@ class Verifier {
     }
   }
 
-  Task<Entries> list(bool remote, InodeId directory) {
+  Task<Result<Entries>> list(bool remote, InodeId directory) {
     Entries all;
     ListFiles request{directory};
     do {
@@ -96,7 +96,7 @@ class Verifier {
     return here.links == there.links && twin == there.file.inode ? "" : "differs in hard links";
   }
 
-  Task<void> compare_content(std::string path, Entry here, Entry there) {
+  Task<Result<void>> compare_content(std::string path, Entry here, Entry there) {
     const u64 size = content_of(here.object).size;
     bool same = !here.checksum || !there.checksum || here.checksum == there.checksum;
     for (u64 offset = here.checksum && there.checksum ? size : 0; same && offset < size;) {
@@ -114,13 +114,13 @@ class Verifier {
     co_return Result<void>();
   }
 
-  Task<void> compare_directory(Directory directory) {
+  Task<Result<void>> compare_directory(Directory directory) {
     const Result<Entries> here = co_await list(false, directory.here).result();
     const Result<Entries> there = co_await list(true, directory.there).result();
     if (!here || !there) co_return note_error(directory.path, here ? there.error() : here.error());
     for (const auto& [name, entry] : *there)
       if (!here->contains(name)) note(directory.path + "/" + name, "is only at the other site");
-    std::vector<Task<void>> files;
+    std::vector<Task<Result<void>>> files;
     for (const auto& [name, entry] : *here) {
       const std::string path = name.empty() ? "" : directory.path + "/" + name;
       const auto other = there->find(name);
@@ -133,7 +133,7 @@ class Verifier {
       else if (what.empty() && with_content_)
         files.push_back(compare_content(path, entry, other->second));
       if (files.size() == kFilesAtOnce)
-        co_await run_all(&admin_.env, std::exchange(files, std::vector<Task<void>>()));
+        co_await run_all(&admin_.env, std::exchange(files, std::vector<Task<Result<void>>>()));
     }
     progress_(report_);
     co_return co_await run_all(&admin_.env, std::move(files)).result();
@@ -152,8 +152,8 @@ class Verifier {
 
 }  // namespace
 
-Task<Verified> Admin::verify(u64 link, bool with_content,
-                             std::function<void(const Verified&)> progress) const {
+Task<Result<Verified>> Admin::verify(u64 link, bool with_content,
+                                     std::function<void(const Verified&)> progress) const {
   const IdMap ids = (co_await load_catalog(&router)).pairs[link].ids;
   co_return co_await Verifier(*this, link, ids, with_content, std::move(progress)).run().result();
 }

@@ -35,7 +35,7 @@ const View::Node* View::find_linked(ObjectId id) const {
 }
 
 // A name is mostly in the shard of its inode or of the parent, but can be in any.
-Task<void> View::find_other_names(States* states, bool everywhere) {
+Task<Result<void>> View::find_other_names(States* states, bool everywhere) {
   std::map<ShardId, std::set<InodeId>> wanted;
   for (const auto& [key, state] : *states) {
     if (has_all_names(state)) continue;
@@ -44,7 +44,7 @@ Task<void> View::find_other_names(States* states, bool everywhere) {
       wanted[ShardId{shard}].insert(key.inode);
   }
   std::map<ShardId, Replica::Answers<meta::ReadLinks>> found;
-  std::vector<Task<void>> calls;
+  std::vector<Task<Result<void>>> calls;
   for (const auto& [shard, inodes] : wanted)
     calls.push_back(replica_.query_shard(
         shard, meta::ReadLinks{replica_.volume.id, {inodes.begin(), inodes.end()}}, &found[shard]));
@@ -59,7 +59,7 @@ Task<void> View::find_other_names(States* states, bool everywhere) {
   co_return Result<void>();
 }
 
-Task<View::States> View::read_states(std::set<meta::LocalId> locals) {
+Task<Result<View::States>> View::read_states(std::set<meta::LocalId> locals) {
   States stable;
   runtime::Backoff backoff(4ms, 64ms);
   for (int attempt = 0; attempt < kReadAttempts && !locals.empty(); ++attempt) {
@@ -90,7 +90,7 @@ Task<View::States> View::read_states(std::set<meta::LocalId> locals) {
   co_return stable;
 }
 
-Task<View::States> View::read_with_ancestors(std::set<meta::LocalId> locals) {
+Task<Result<View::States>> View::read_with_ancestors(std::set<meta::LocalId> locals) {
   States all;
   for (std::set<meta::LocalId> asked;;) {
     std::erase_if(locals, [&](const meta::LocalId& local) {
@@ -134,14 +134,14 @@ ObjectId View::first_candidate_id(const Node& node) const {
   return merges_by_name(node.state) ? directory_id(node.names.begin()->first, 0) : unique_id(node, 0);
 }
 
-Task<void> View::load_records(std::set<ObjectId> wanted) {
+Task<Result<void>> View::load_records(std::set<ObjectId> wanted) {
   std::erase_if(wanted, [&](ObjectId id) { return stored_.contains(id); });
   for (const auto& [id, row] : co_await replica_.read_records(std::move(wanted)))
     stored_[id] = co_await decode_record(row);
   co_return Result<void>();
 }
 
-Task<bool> View::may_take(ObjectId id, const Node* node) {
+Task<Result<bool>> View::may_take(ObjectId id, const Node* node) {
   const std::set<ObjectId> wanted{id};
   if (!stored_.contains(id)) co_await load_records(wanted);
   const Record& record = stored_.at(id);
@@ -163,7 +163,7 @@ Task<bool> View::may_take(ObjectId id, const Node* node) {
 
 // Each directory that has had a name uses up one of its ids. Sites with the same records find the same free
 // one.
-Task<ObjectId> View::find_shared_id(const Node* node) {
+Task<Result<ObjectId>> View::find_shared_id(const Node* node) {
   const Place place = node->names.begin()->first;
   u32 taken = 0, free = 0;
   while (!co_await may_take(directory_id(place, free), node))
@@ -177,7 +177,7 @@ Task<ObjectId> View::find_shared_id(const Node* node) {
 }
 
 // An id that no other existing inode has.
-Task<std::optional<ObjectId>> View::identify(const Node* node) {
+Task<Result<std::optional<ObjectId>>> View::identify(const Node* node) {
   const ObjectId first = first_candidate_id(*node);
   if (!node->is_linked())
     co_return stored_.at(first).local == node->state.local ? std::optional(first) : std::nullopt;
@@ -187,7 +187,7 @@ Task<std::optional<ObjectId>> View::identify(const Node* node) {
     if (co_await may_take(unique_id(*node, attempt), node)) co_return unique_id(*node, attempt);
 }
 
-Task<void> View::use_snapshot(ObjectId id, Node* node) {
+Task<Result<void>> View::use_snapshot(ObjectId id, Node* node) {
   meta::Inode& inode = node->state.inode;
   const meta::ReadSnapshot read{{replica_.volume.id, snapshot_}, {}, meta::GetAttributes{inode.id}};
   const Result<Buffer> reply =
@@ -257,12 +257,12 @@ void View::admit(ObjectId id, Node node) {
   nodes[id] = std::move(node);
 }
 
-Task<void> View::save() {
+Task<Result<void>> View::save() {
   co_await replica_.store(std::exchange(bindings_, decltype(bindings_)()));
   co_return co_await replica_.store(std::exchange(records_, decltype(records_)())).result();
 }
 
-Task<void> View::add_inodes(std::set<meta::LocalId> locals) {
+Task<Result<void>> View::add_inodes(std::set<meta::LocalId> locals) {
   States states = co_await read_with_ancestors(std::move(locals));
   std::erase_if(states,
                 [](const auto& each) { return each.second.inode.nlink == 0 && !each.second.tracking.id; });
@@ -288,7 +288,7 @@ Task<void> View::add_inodes(std::set<meta::LocalId> locals) {
   co_return co_await save().result();
 }
 
-Task<void> View::add_objects(std::set<ObjectId> wanted) {
+Task<Result<void>> View::add_objects(std::set<ObjectId> wanted) {
   std::erase_if(wanted,
                 [&](ObjectId id) { return nodes.contains(id) || (id.high % 2 == 0 && id != kRootObject); });
   co_await load_records(wanted);
@@ -310,7 +310,7 @@ Task<void> View::add_objects(std::set<ObjectId> wanted) {
   co_return co_await save().result();
 }
 
-Task<meta::LocalName> View::locate(meta::Inode directory, std::string name) {
+Task<Result<meta::LocalName>> View::locate(meta::Inode directory, std::string name) {
   if (is_split(directory) && !fragments_.contains(directory.id))
     fragments_[directory.id] =
         (co_await replica_.fragments(directory.id).result()).value_or(meta::FragmentMap());
@@ -320,7 +320,7 @@ Task<meta::LocalName> View::locate(meta::Inode directory, std::string name) {
   co_return meta::LocalName{holder, {directory.id, directory.born}, std::move(name)};
 }
 
-Task<std::set<Place>> View::add_occupants(std::set<Place> places) {
+Task<Result<std::set<Place>>> View::add_occupants(std::set<Place> places) {
   std::set<ObjectId> parents;
   for (const Place& place : places) parents.insert(place.parent);
   co_await add_objects(std::move(parents));

@@ -20,13 +20,13 @@ class View {
       : replica_(replica), with_data_(with_data), snapshot_(snapshot) {}
 
   // Each also adds the directories above, and stores the records that have changed.
-  Task<void> add_inodes(std::set<meta::LocalId> locals);
-  Task<void> add_objects(std::set<ObjectId> ids);
+  Task<Result<void>> add_inodes(std::set<meta::LocalId> locals);
+  Task<Result<void>> add_objects(std::set<ObjectId> ids);
   // Returns the places that changed while they were read.
-  Task<std::set<Place>> add_occupants(std::set<Place> places);
+  Task<Result<std::set<Place>>> add_occupants(std::set<Place> places);
 
   const Node* find_linked(ObjectId id) const;
-  Task<meta::LocalName> locate(meta::Inode directory, std::string name);
+  Task<Result<meta::LocalName>> locate(meta::Inode directory, std::string name);
 
   bool is_for_older_site = false;  // which takes no object that exceeds a row
   std::map<ObjectId, Node> nodes;
@@ -42,20 +42,20 @@ class View {
 
  private:
   using States = std::map<meta::LocalId, meta::InodeState>;
-  Task<States> read_states(std::set<meta::LocalId> locals);
-  Task<void> find_other_names(States* states, bool everywhere);
-  Task<States> read_with_ancestors(std::set<meta::LocalId> locals);
+  Task<Result<States>> read_states(std::set<meta::LocalId> locals);
+  Task<Result<void>> find_other_names(States* states, bool everywhere);
+  Task<Result<States>> read_with_ancestors(std::set<meta::LocalId> locals);
   std::optional<Node> place_node(const meta::InodeState& state) const;
   ObjectId unique_id(const Node& node, u32 attempt) const;
   ObjectId first_candidate_id(const Node& node) const;
-  Task<void> load_records(std::set<ObjectId> wanted);
-  Task<bool> may_take(ObjectId id, const Node* node);
-  Task<ObjectId> find_shared_id(const Node* node);
-  Task<std::optional<ObjectId>> identify(const Node* node);
-  Task<void> use_snapshot(ObjectId id, Node* node);
+  Task<Result<void>> load_records(std::set<ObjectId> wanted);
+  Task<Result<bool>> may_take(ObjectId id, const Node* node);
+  Task<Result<ObjectId>> find_shared_id(const Node* node);
+  Task<Result<std::optional<ObjectId>>> identify(const Node* node);
+  Task<Result<void>> use_snapshot(ObjectId id, Node* node);
   void admit(ObjectId id, Node node);
   void note_too_large(ObjectId id, const Node& node, std::string reason);
-  Task<void> save();
+  Task<Result<void>> save();
 
   Replica& replica_;
   bool with_data_;

@@ -7,7 +7,7 @@
 namespace claudefs::site {
 namespace {
 
-Task<meta::GetExtentsReply> get_extents(Replica* replica, FileVersion file, meta::GetExtents get) {
+Task<Result<meta::GetExtentsReply>> get_extents(Replica* replica, FileVersion file, meta::GetExtents get) {
   const meta::ReadSnapshot past{{replica->volume.id, file.snapshot}, {}, get};
   const bool is_live = file.snapshot == meta::SnapshotId{};
   const Error gone{Errc::conflict, "it is being written"};
@@ -26,7 +26,7 @@ Task<meta::GetExtentsReply> get_extents(Replica* replica, FileVersion file, meta
   co_return reply;
 }
 
-Task<void> read_extent(Replica* replica, meta::Extent extent, std::byte* into) {
+Task<Result<void>> read_extent(Replica* replica, meta::Extent extent, std::byte* into) {
   const auto& chunk = std::get<meta::ChunkRef>(extent.content);
   const Buffer plain = co_await replica->chunks->read(chunk);
   if (plain.size() < chunk.offset_in_chunk + extent.length)
@@ -37,7 +37,7 @@ Task<void> read_extent(Replica* replica, meta::Extent extent, std::byte* into) {
 
 }  // namespace
 
-Task<Window> load_window(Replica* replica, FileVersion file, u64 offset, u64 length) {
+Task<Result<Window>> load_window(Replica* replica, FileVersion file, u64 offset, u64 length) {
   if (offset > meta::kFileSizeMax || length > kWindowBytes) co_return fail(Errc::invalid_argument);
   Window window{offset, offset + length, offset + length};
   for (bool more = true; more;) {
@@ -56,13 +56,13 @@ Task<Window> load_window(Replica* replica, FileVersion file, u64 offset, u64 len
   co_return window;
 }
 
-Task<Buffer> read_window(Replica* replica, Window window) {
+Task<Result<Buffer>> read_window(Replica* replica, Window window) {
   constexpr std::size_t kConcurrentReads = 64;
   // A file may shrink between two pages of its extents.
   if (!window.extents.empty() && window.extents.back().offset + window.extents.back().length > window.end)
     co_return fail(Errc::conflict, "it is being written");
   Buffer data = Buffer::zeros(window.end - window.begin);
-  std::vector<Task<void>> reads;
+  std::vector<Task<Result<void>>> reads;
   for (const meta::Extent& extent : window.extents) {
     std::byte* const into = data.data() + (extent.offset - window.begin);
     if (const auto* bytes = std::get_if<meta::InlineData>(&extent.content))
@@ -70,13 +70,13 @@ Task<Buffer> read_window(Replica* replica, Window window) {
     else
       reads.push_back(read_extent(replica, extent, into));
     if (reads.size() == kConcurrentReads || &extent == &window.extents.back())
-      co_await run_all(&replica->env, std::exchange(reads, std::vector<Task<void>>()));
+      co_await run_all(&replica->env, std::exchange(reads, std::vector<Task<Result<void>>>()));
   }
   co_return data;
 }
 
-Task<std::vector<codec::ChunkHash>> hash_buffers(Replica* replica, codec::SecretKey key,
-                                                 std::vector<Buffer> buffers) {
+Task<Result<std::vector<codec::ChunkHash>>> hash_buffers(Replica* replica, codec::SecretKey key,
+                                                         std::vector<Buffer> buffers) {
   const auto hashes = std::make_shared<std::vector<codec::ChunkHash>>(buffers.size());
   u64 bytes = 0;
   for (const Buffer& buffer : buffers) bytes += buffer.size();
@@ -87,7 +87,7 @@ Task<std::vector<codec::ChunkHash>> hash_buffers(Replica* replica, codec::Secret
   co_return std::move(*hashes);
 }
 
-Task<ListPieces::Reply> answer(Replica* replica, ListPieces request) {
+Task<Result<ListPieces::Reply>> answer(Replica* replica, ListPieces request) {
   const Window window = co_await load_window(replica, request.file, request.offset);
   meta::ContentDelta layout{{{window.begin, window.end}}, window.extents};
   for (meta::Extent& extent : layout.extents)
@@ -111,7 +111,7 @@ Task<ListPieces::Reply> answer(Replica* replica, ListPieces request) {
   co_return reply;
 }
 
-Task<ReadPieces::Reply> answer(Replica* replica, ReadPieces request) {
+Task<Result<ReadPieces::Reply>> answer(Replica* replica, ReadPieces request) {
   if (request.ranges.empty()) co_return fail(Errc::invalid_argument);
   const u64 begin = request.ranges.front().offset,
             end = request.ranges.back().offset + request.ranges.back().length;
@@ -128,7 +128,7 @@ Task<ReadPieces::Reply> answer(Replica* replica, ReadPieces request) {
   co_return reply;
 }
 
-Task<Checksum::Reply> answer(Replica* replica, Checksum request) {
+Task<Result<Checksum::Reply>> answer(Replica* replica, Checksum request) {
   const Window window = co_await load_window(replica, request.file, request.offset);
   const Buffer data = co_await read_window(replica, window);
   const std::vector<codec::ChunkHash> hashes =

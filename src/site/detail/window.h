@@ -15,13 +15,13 @@ struct Window {
 inline constexpr u64 kAnyDataVersion = ~u64{0};
 
 // Errors: conflict, if that version is gone.
-Task<Window> load_window(Replica* replica, FileVersion file, u64 offset, u64 length = kWindowBytes);
-Task<Buffer> read_window(Replica* replica, Window window);  // holes are zeros
-Task<std::vector<codec::ChunkHash>> hash_buffers(Replica* replica, codec::SecretKey key,
-                                                 std::vector<Buffer> buffers);
+Task<Result<Window>> load_window(Replica* replica, FileVersion file, u64 offset, u64 length = kWindowBytes);
+Task<Result<Buffer>> read_window(Replica* replica, Window window);  // holes are zeros
+Task<Result<std::vector<codec::ChunkHash>>> hash_buffers(Replica* replica, codec::SecretKey key,
+                                                         std::vector<Buffer> buffers);
 
-Task<ListPieces::Reply> answer(Replica* replica, ListPieces request);
-Task<ReadPieces::Reply> answer(Replica* replica, ReadPieces request);
-Task<Checksum::Reply> answer(Replica* replica, Checksum request);
+Task<Result<ListPieces::Reply>> answer(Replica* replica, ListPieces request);
+Task<Result<ReadPieces::Reply>> answer(Replica* replica, ReadPieces request);
+Task<Result<Checksum::Reply>> answer(Replica* replica, Checksum request);
 
 }  // namespace claudefs::site
