@@ -12,15 +12,15 @@ class PathResolver {
   explicit PathResolver(const Source& source) : source_(source) {}
 
   // Prefetches the names that these commits need. All earlier events must have been applied.
-  Task<void> begin_page(const std::vector<meta::FeedCommit>* commits);
+  Task<Result<void>> begin_page(const std::vector<meta::FeedCommit>* commits);
   // With an empty name, the path of the inode `directory` itself.
-  Task<std::optional<std::string>> path_of(meta::EntryName entry);
+  Task<Result<std::optional<std::string>>> path_of(meta::EntryName entry);
   void apply(const meta::FeedEvent& event);
 
  private:
   using Requests = std::map<ShardId, meta::FindPastNames>;
-  Task<void> fetch(std::set<InodeId> inodes);
-  Task<void> send(Requests requests);
+  Task<Result<void>> fetch(std::set<InodeId> inodes);
+  Task<Result<void>> send(Requests requests);
   void remove(InodeId inode, const meta::EntryName& name);
 
   const Source& source_;

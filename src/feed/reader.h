@@ -26,16 +26,16 @@ class Reader {
 
   // Lets next() go on to all that is committed now.
   // Errors of both: stale, if unread changes have expired; not_configured.
-  Task<void> refresh();
-  Task<std::vector<Change>> next();  // none at the end
+  Task<Result<void>> refresh();
+  Task<Result<std::vector<Change>>> next();  // none at the end
 
  private:
   struct Shard {
     std::deque<meta::FeedCommit> commits;
     meta::Hlc through{};
   };
-  Task<std::vector<meta::FeedCommit>> next_commits();
-  Task<void> resolve(meta::FeedEvent event, meta::Hlc at, std::vector<Change>* changes);
+  Task<Result<std::vector<meta::FeedCommit>>> next_commits();
+  Task<Result<void>> resolve(meta::FeedEvent event, meta::Hlc at, std::vector<Change>* changes);
 
   const Source& source_;
   Cursor from_;

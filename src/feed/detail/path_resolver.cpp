@@ -10,7 +10,7 @@ constexpr std::size_t kInodesPerRequest = 1024;
 
 }  // namespace
 
-Task<void> PathResolver::begin_page(const std::vector<meta::FeedCommit>* commits) {
+Task<Result<void>> PathResolver::begin_page(const std::vector<meta::FeedCommit>* commits) {
   page_start_ = commits->front().at;
   removed_.clear();
   if (names_.size() > kMaxCachedInodes) names_.clear();
@@ -38,7 +38,7 @@ Task<void> PathResolver::begin_page(const std::vector<meta::FeedCommit>* commits
 }
 
 // A name is mostly in the shard of its inode, but can be in any.
-Task<void> PathResolver::fetch(std::set<InodeId> inodes) {
+Task<Result<void>> PathResolver::fetch(std::set<InodeId> inodes) {
   const meta::FindPastNames none{source_.volume.id, page_start_, {}};
   Requests own, all;
   for (const InodeId inode : inodes)
@@ -50,7 +50,7 @@ Task<void> PathResolver::fetch(std::set<InodeId> inodes) {
   co_return co_await send(std::move(all)).result();
 }
 
-Task<void> PathResolver::send(Requests requests) {
+Task<Result<void>> PathResolver::send(Requests requests) {
   while (!requests.empty()) {
     bool is_indexing = false;
     for (const auto& [shard, reply] : co_await cluster::ask_shards(source_.env, source_.router, requests)) {
@@ -67,7 +67,7 @@ Task<void> PathResolver::send(Requests requests) {
   co_return Result<void>();
 }
 
-Task<std::optional<std::string>> PathResolver::path_of(meta::EntryName entry) {
+Task<Result<std::optional<std::string>>> PathResolver::path_of(meta::EntryName entry) {
   std::string path = entry.name;
   for (std::size_t depth = 0; entry.directory != source_.volume.root; ++depth) {
     if (!names_.contains(entry.directory)) co_await fetch(std::set(&entry.directory, &entry.directory + 1));

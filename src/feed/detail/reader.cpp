@@ -5,7 +5,7 @@
 
 namespace claudefs::feed {
 
-Task<void> Reader::refresh() {
+Task<Result<void>> Reader::refresh() {
   const meta::FeedStatus::Reply status = co_await source_.status(Cursor::after(merged_));
   if (status.lag.gap) co_return fail(Errc::stale, "changes after this cursor are no longer kept");
   if (merged_.value > source_.router.seen_hlc())
@@ -15,7 +15,7 @@ Task<void> Reader::refresh() {
   co_return Result<void>();
 }
 
-Task<std::vector<meta::FeedCommit>> Reader::next_commits() {
+Task<Result<std::vector<meta::FeedCommit>>> Reader::next_commits() {
   std::map<ShardId, meta::ReadFeed> requests;
   for (u16 shard = 0; shard < shards_.size(); ++shard)
     if (shards_[shard].commits.empty() && shards_[shard].through < end_)
@@ -34,7 +34,7 @@ Task<std::vector<meta::FeedCommit>> Reader::next_commits() {
   co_return commits;
 }
 
-Task<void> Reader::resolve(meta::FeedEvent event, meta::Hlc at, std::vector<Change>* changes) {
+Task<Result<void>> Reader::resolve(meta::FeedEvent event, meta::Hlc at, std::vector<Change>* changes) {
   const bool continues = !changes->empty() && changes->back().next.at == at;
   Change change{.event = event,
                 .time = meta::time_of(at),
@@ -55,7 +55,7 @@ Task<void> Reader::resolve(meta::FeedEvent event, meta::Hlc at, std::vector<Chan
   co_return co_await resolve(left, at, changes).result();
 }
 
-Task<std::vector<Change>> Reader::next() {
+Task<Result<std::vector<Change>>> Reader::next() {
   std::vector<Change> changes;
   while (changes.empty() && merged_ < end_) {
     const std::vector<meta::FeedCommit> commits = co_await next_commits();

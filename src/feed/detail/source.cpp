@@ -13,7 +13,7 @@ namespace {
 constexpr Cursor kEnd{meta::Hlc{~u64{0}}};
 constexpr runtime::Duration kStartTimeout = std::chrono::seconds(60);
 
-Task<meta::Feed> start_feed(const Source* source) {
+Task<Result<meta::Feed>> start_feed(const Source* source) {
   for (const runtime::Instant deadline = source->env.now() + kStartTimeout;;) {
     const Result<Cursor> told = co_await source->now().result();
     if (told) break;
@@ -47,13 +47,13 @@ Result<Cursor> parse_cursor(VolumeId volume, std::string_view text) {
   return fail(Errc::invalid_argument, "that is no cursor of this volume; take one from the output of --json");
 }
 
-Task<void> Source::set_retention(u64 seconds) const {
+Task<Result<void>> Source::set_retention(u64 seconds) const {
   co_await router.call(ShardId{0}, meta::SetFeed(volume.id, seconds));
   if (seconds != 0) co_await describe();
   co_return Result<void>();
 }
 
-Task<meta::Feed> Source::describe() const {
+Task<Result<meta::Feed>> Source::describe() const {
   const meta::ListFeeds::Reply listed = co_await router.call(ShardId{0}, meta::ListFeeds());
   const auto found = std::ranges::find(listed.feeds, volume.id, &meta::Feed::volume);
   if (found == listed.feeds.end()) co_return fail(Errc::not_configured);
@@ -61,7 +61,7 @@ Task<meta::Feed> Source::describe() const {
   co_return co_await start_feed(this);
 }
 
-Task<meta::FeedStatus::Reply> Source::status(Cursor from) const {
+Task<Result<meta::FeedStatus::Reply>> Source::status(Cursor from) const {
   meta::FeedStatus::Reply sum;
   for (const auto& [shard, reply] :
        co_await cluster::ask_all_shards(env, router, meta::FeedStatus(volume.id, from.at))) {
@@ -72,22 +72,22 @@ Task<meta::FeedStatus::Reply> Source::status(Cursor from) const {
   co_return sum;
 }
 
-Task<Cursor> Source::now() const {
+Task<Result<Cursor>> Source::now() const {
   co_await status(kEnd);  // the replies bring the shards' clocks
   const meta::Hlc clock{router.seen_hlc()};
   co_await cluster::ask_all_shards(env, router, meta::ReadFeed(volume.id, kEnd.at, clock, 0));
   co_return Cursor::after(clock);
 }
 
-Task<Cursor> Source::oldest() const {
+Task<Result<Cursor>> Source::oldest() const {
   const meta::Feed feed = co_await describe();
   const meta::Hlc horizon = meta::hlc_before((co_await now()).at, feed.retention_seconds * 1000);
   const meta::Hlc trimmed = (co_await status(kEnd)).trimmed;
   co_return Cursor::after(std::max({feed.start, horizon, trimmed}));
 }
 
-Task<void> Source::update_consumer(std::string name, meta::UpdateConsumer::Action action,
-                                   meta::FeedConsumer state) const {
+Task<Result<void>> Source::update_consumer(std::string name, meta::UpdateConsumer::Action action,
+                                           meta::FeedConsumer state) const {
   const meta::UpdateConsumer update{volume.id, std::move(name), action, std::move(state)};
   co_await router.call(ShardId{0}, update);
   co_return Result<void>();

@@ -40,7 +40,7 @@ struct ChangesFlags {
 
 std::string compact(const json& value) { return json_text(value, -1); }
 
-feed::Task<void> list_consumers(const feed::Source* source, bool as_json) {
+runtime::Task<Result<void>> list_consumers(const feed::Source* source, bool as_json) {
   const json all = co_await consumers_json(source);
   std::vector<std::vector<std::string>> rows{{"consumer", "pending", "oldest", "state"}};
   for (const json& each : all)
@@ -55,7 +55,7 @@ class Delivery {
   Delivery(const cluster::ClusterSpec& spec, const feed::Source& source, const ChangesFlags& flags)
       : spec_(spec), source_(source), flags_(flags) {}
 
-  feed::Task<void> run(std::string path) {
+  runtime::Task<Result<void>> run(std::string path) {
     filter_.top = co_await client::normalize_volume_path(path);
     filter_.kinds = flags_.kinds;
     if (!flags_.webhook.empty()) co_await open_webhook();
@@ -73,7 +73,7 @@ class Delivery {
 
  private:
   // Most runs only read, so the command as a whole is not recorded.
-  feed::Task<void> record_act(const char* action) {
+  runtime::Task<Result<void>> record_act(const char* action) {
     json record = audit::new_record(
         action, {{"target", flags_.target}, {"consumer", flags_.consumer}, {"since", flags_.since}});
     record["outcome"] = "done";
@@ -91,7 +91,7 @@ class Delivery {
     return {};
   }
 
-  feed::Task<feed::Cursor> given_cursor() {
+  runtime::Task<Result<feed::Cursor>> given_cursor() {
     if (flags_.since.empty()) co_return co_await source_.oldest();
     if (flags_.since == "now") co_return co_await source_.now();
     if (!flags_.since.starts_with('@')) co_return feed::parse_cursor(source_.volume.id, flags_.since);
@@ -103,7 +103,7 @@ class Delivery {
     co_return feed::Cursor::after(snapshot.feed_position);
   }
 
-  feed::Task<void> find_cursor() {
+  runtime::Task<Result<void>> find_cursor() {
     Result<meta::Feed> found = co_await source_.describe().result();
     if (!found && found.error().code == Errc::not_configured && (flags_.follow || !flags_.consumer.empty())) {
       co_await source_.set_retention(meta::kDefaultFeedSeconds);
@@ -123,7 +123,7 @@ class Delivery {
     co_return Result<void>();
   }
 
-  feed::Task<void> save(std::string error = {}) {
+  runtime::Task<Result<void>> save(std::string error = {}) {
     if (flags_.consumer.empty()) co_return Result<void>();
     const meta::FeedConsumer state{cursor_, std::move(error)};
     co_await source_.update_consumer(flags_.consumer, is_saved_ ? Action::advance : Action::reset, state);
@@ -131,7 +131,7 @@ class Delivery {
     co_return Result<void>();
   }
 
-  feed::Task<void> read() {
+  runtime::Task<Result<void>> read() {
     if (cursor_.at <= start_) co_return fail(Errc::stale, "the feed began after this cursor");
     feed::Reader reader(source_, cursor_);
     for (;;) {
@@ -148,7 +148,7 @@ class Delivery {
     }
   }
 
-  feed::Task<void> resync() {
+  runtime::Task<Result<void>> resync() {
     client::ClusterMount::Settings settings;
     settings.identity = identity_of(spec_, NodeId{});
     settings.seeds = addresses_of(spec_);
@@ -167,7 +167,7 @@ class Delivery {
     co_return co_await deliver(std::move(bridged->records), bridged->next).result();
   }
 
-  feed::Task<void> deliver(json records, feed::Cursor next) {
+  runtime::Task<Result<void>> deliver(json records, feed::Cursor next) {
     json batch = json::array();
     for (json& record : records) {
       if (!filter_.matches(record)) continue;
@@ -184,7 +184,7 @@ class Delivery {
     co_return co_await save().result();
   }
 
-  feed::Task<void> post(json changes) {
+  runtime::Task<Result<void>> post(json changes) {
     const std::string body = compact(
         {{"type", "claudefs.changes"}, {"volume", source_.volume.name}, {"data", std::move(changes)}});
     runtime::Backoff backoff(1s, 60s);
@@ -217,8 +217,8 @@ class Delivery {
   bool is_saved_ = true;
 };
 
-feed::Task<void> dispatch(runtime::Env* env, cluster::Router* router, const cluster::ClusterSpec* spec,
-                          const ChangesFlags* flags) {
+runtime::Task<Result<void>> dispatch(runtime::Env* env, cluster::Router* router,
+                                     const cluster::ClusterSpec* spec, const ChangesFlags* flags) {
   const meta::FindVolume find{flags->target.substr(0, flags->target.find('/'))};
   auto volume = co_await router->call(ShardId{0}, find);
   const feed::Source source{*env, *router, std::move(volume)};
@@ -239,8 +239,8 @@ feed::Task<void> dispatch(runtime::Env* env, cluster::Router* router, const clus
                              find.name));
 }
 
-feed::Task<void> connected(const cluster::ClusterSpec* spec, const ChangesFlags* flags,
-                           runtime::Reactor& reactor) {
+runtime::Task<Result<void>> connected(const cluster::ClusterSpec* spec, const ChangesFlags* flags,
+                                      runtime::Reactor& reactor) {
   const ClusterClient cluster = connect_cluster(reactor.env(), *spec, {}, 60s);
   const Result<void> done = co_await dispatch(&reactor.env(), cluster.router.get(), spec, flags).result();
   co_await cluster.rpc->stop();
@@ -296,7 +296,7 @@ Reply on_feed(Context* context, Call call) {
   co_return fail(Errc::not_found, "the volume has no change feed; its policy `changes=on` starts one");
 }
 
-feed::Task<feed::Cursor> first_cursor(const feed::Source* source, http::Fields query) {
+runtime::Task<Result<feed::Cursor>> first_cursor(const feed::Source* source, http::Fields query) {
   if (!query["since"].empty()) {
     const feed::Cursor given = co_await feed::parse_cursor(source->volume.id, query["since"]);
     if (given.at > (co_await source->describe()).start) co_return given;

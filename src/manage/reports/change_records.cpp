@@ -73,7 +73,7 @@ bool ChangeFilter::matches(const nlohmann::json& record) const {
   return concerns("path") || (record.contains("old_path") && concerns("old_path"));
 }
 
-feed::Task<Resync> bridge_gap(client::SnapshotAdmin admin, feed::Cursor from) {
+runtime::Task<Result<Resync>> bridge_gap(client::SnapshotAdmin admin, feed::Cursor from) {
   std::optional<meta::Snapshot> base;
   for (const meta::Snapshot& each : co_await admin.list())
     if (each.state == meta::SnapshotState::ready && !each.temporary && each.path.empty() &&
@@ -94,7 +94,7 @@ feed::Task<Resync> bridge_gap(client::SnapshotAdmin admin, feed::Cursor from) {
   co_return out;
 }
 
-feed::Task<nlohmann::json> consumers_json(const feed::Source* source) {
+runtime::Task<Result<nlohmann::json>> consumers_json(const feed::Source* source) {
   nlohmann::json all = nlohmann::json::array();
   const meta::Feed described = co_await source->describe();
   for (const auto& [name, consumer] : described.consumers) {

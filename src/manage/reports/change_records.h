@@ -24,8 +24,8 @@ struct Resync {
   nlohmann::json records;  // the gap, and the diff that covers it
   feed::Cursor next;
 };
-feed::Task<Resync> bridge_gap(client::SnapshotAdmin admin, feed::Cursor from);
+runtime::Task<Result<Resync>> bridge_gap(client::SnapshotAdmin admin, feed::Cursor from);
 
-feed::Task<nlohmann::json> consumers_json(const feed::Source* source);
+runtime::Task<Result<nlohmann::json>> consumers_json(const feed::Source* source);
 
 }  // namespace claudefs::manage
