@@ -6,8 +6,7 @@
 
 namespace claudefs::search {
 
-template <class T>
-using Task = runtime::Task<Result<T>>;
+using runtime::Task;
 
 // On the wire: never renumber.
 enum class QueryKind : u8 {
@@ -86,7 +85,7 @@ struct QueryRequest {
 
 // Returns within seconds. Repeat it with the page's position until the end.
 // Errors: not_configured (the volume has no index), invalid_argument, not_found, overloaded, unavailable.
-Task<ResultPage> fetch_page(net::Client& rpc, cluster::Router& router, QueryRequest request);
+Task<Result<ResultPage>> fetch_page(net::Client& rpc, cluster::Router& router, QueryRequest request);
 
 using Row = std::vector<std::optional<std::string>>;
 Result<std::vector<Row>> parse_rows(const ResultPage& page);

@@ -24,7 +24,7 @@ class Service {
 };
 
 // The policy `index`. Switching it on also starts the change feed.
-Task<void> set_indexed(feed::Source source, bool on);
+Task<Result<void>> set_indexed(feed::Source source, bool on);
 
 // A node runs its own executable with this argument and a directory. main() then calls run_worker().
 inline constexpr const char* kWorkerArgument = "--index-worker";

@@ -96,7 +96,7 @@ void answer_upgrade(Mount& mount, const AskedMount& asked) {
   ::close(asked.connection);
 }
 
-search::Task<search::ResultPage> search_for_user(Mount& mount, AskedMount asked) {
+runtime::Task<Result<search::ResultPage>> search_for_user(Mount& mount, AskedMount asked) {
   if (!asked.may_take_over && !admits_others(mount.device))
     co_return fail(Errc::access_denied, "only the user who mounted this may use it");
   search::QueryRequest& request = *asked.question.search;

@@ -27,9 +27,10 @@ struct SearchFlags {
   bool json = false, csv = false, print0 = false;
 };
 
-using FetchPage = std::function<search::Task<search::ResultPage>(search::QueryRequest)>;
+using FetchPage = std::function<runtime::Task<Result<search::ResultPage>>(search::QueryRequest)>;
 
-search::Task<search::ResultPage> fetch_through_mount(MountedPath mounted, search::QueryRequest request) {
+runtime::Task<Result<search::ResultPage>> fetch_through_mount(MountedPath mounted,
+                                                              search::QueryRequest request) {
   const MountQuestion question{.search = MountSearch{request}, .search_gid = request.query.gid};
   MountAnswer answer = co_await ask_behind_mount(mounted.mount, question);
   if (answer.search) co_return std::move(*answer.search);
@@ -39,7 +40,7 @@ search::Task<search::ResultPage> fetch_through_mount(MountedPath mounted, search
 }
 
 // Returns the index's age in milliseconds.
-search::Task<u64> print_query(FetchPage fetch, search::QueryRequest request, SearchOutput output) {
+runtime::Task<Result<u64>> print_query(FetchPage fetch, search::QueryRequest request, SearchOutput output) {
   ProgressLine progress(::isatty(2) != 0, monotonic_seconds);
   for (;;) {
     const Result<search::ResultPage> page = co_await fetch(request).result();
@@ -54,8 +55,8 @@ search::Task<u64> print_query(FetchPage fetch, search::QueryRequest request, Sea
   }
 }
 
-search::Task<void> print_queries(FetchPage fetch, search::QueryRequest request, const SearchFlags* flags,
-                                 SearchOutput output) {
+runtime::Task<Result<void>> print_queries(FetchPage fetch, search::QueryRequest request,
+                                          const SearchFlags* flags, SearchOutput output) {
   const std::pair<QueryKind, const char*> reports[] = {
       {QueryKind::users, "Largest users"},
       {QueryKind::directories, "Largest directories, without their subdirectories"},
@@ -78,7 +79,7 @@ search::Task<void> print_queries(FetchPage fetch, search::QueryRequest request, 
   co_return Result<void>();
 }
 
-search::Task<void> search_cluster(runtime::Env& env, const SearchFlags* flags, SearchOutput output) {
+runtime::Task<Result<void>> search_cluster(runtime::Env& env, const SearchFlags* flags, SearchOutput output) {
   std::string file = flags->cluster;
   const std::string playground = default_playground_directory() + "/cluster.toml";
   if (file == kClusterFile && ::access(kClusterFile, F_OK) != 0 && errno == ENOENT &&

@@ -23,7 +23,7 @@ bool is_gone(const Error& error) { return error.code == Errc::stale || error.cod
 
 }  // namespace
 
-Task<Update> Collector::collect(std::optional<feed::Cursor> from, AtimeSweep* sweep) {
+Task<Result<Update>> Collector::collect(std::optional<feed::Cursor> from, AtimeSweep* sweep) {
   update_.from_scratch = !from;
   if (from) co_await continue_sweep(sweep);
   if (!from) {
@@ -41,9 +41,9 @@ Task<Update> Collector::collect(std::optional<feed::Cursor> from, AtimeSweep* sw
   co_return update_;
 }
 
-Task<void> Collector::await_all(std::vector<Task<void>> tasks) {
+Task<Result<void>> Collector::await_all(std::vector<Task<Result<void>>> tasks) {
   for (auto next = tasks.begin(); next != tasks.end();) {
-    std::vector<Task<void>> some;
+    std::vector<Task<Result<void>>> some;
     while (next != tasks.end() && some.size() < kParallelRequests) some.push_back(std::move(*next++));
     for (const Result<void>& done : co_await runtime::join_all(source_.env.executor(), std::move(some)))
       if (!done) co_return done;
@@ -51,7 +51,7 @@ Task<void> Collector::await_all(std::vector<Task<void>> tasks) {
   co_return Result<void>();
 }
 
-Task<void> Collector::continue_sweep(AtimeSweep* sweep) {
+Task<Result<void>> Collector::continue_sweep(AtimeSweep* sweep) {
   const runtime::Instant end = source_.env.now() + kSweepTimePerUpdate;
   while (sweep->is_running() && source_.env.now() < end) {
     const auto pages = std::make_shared<meta::DirectoryPages>(
@@ -81,9 +81,9 @@ void Collector::queue_directory(InodeId directory) {
   if (seen_.insert(directory).second) queue_.push_back(directory);
 }
 
-Task<void> Collector::scan_queued() {
+Task<Result<void>> Collector::scan_queued() {
   while (!queue_.empty()) {
-    std::vector<Task<void>> scans;
+    std::vector<Task<Result<void>>> scans;
     for (; !queue_.empty() && scans.size() < kParallelRequests; queue_.pop_back())
       scans.push_back(scan_directory(queue_.back()));
     co_await await_all(std::move(scans));
@@ -91,7 +91,7 @@ Task<void> Collector::scan_queued() {
   co_return Result<void>();
 }
 
-Task<void> Collector::scan_directory(InodeId directory) {
+Task<Result<void>> Collector::scan_directory(InodeId directory) {
   for (meta::DirectoryPages pages(source_.router, directory, true); !pages.at_end();) {
     auto page = co_await pages.next().result();
     if (!page && (is_gone(page.error()) || page.error().code == Errc::not_directory)) break;
@@ -110,7 +110,7 @@ Task<void> Collector::scan_directory(InodeId directory) {
   co_return Result<void>();
 }
 
-Task<void> Collector::read_feed() {
+Task<Result<void>> Collector::read_feed() {
   update_.next.as_of_ns = source_.env.wall_now().ns;
   feed::Reader reader(source_, update_.next.cursor);
   co_await reader.refresh();
@@ -148,7 +148,7 @@ void Collector::stage_name(const meta::EntryName& name, InodeId inode, bool pres
                   hex_text(as_bytes(text)), text == name.name ? "" : hex_text(as_bytes(name.name)));
 }
 
-Task<void> Collector::stage_inode(meta::Inode inode) {
+Task<Result<void>> Collector::stage_inode(meta::Inode inode) {
   std::string acl;
   if (inode.type == meta::FileType::directory && (inode.flags & meta::kHasAccessAcl) != 0) {
     const meta::GetXattr get{inode.id, std::string(meta::kAccessAcl)};
@@ -169,34 +169,34 @@ Task<void> Collector::stage_inode(meta::Inode inode) {
   co_return Result<void>();
 }
 
-Task<void> Collector::fetch_inode(InodeId inode) {
+Task<Result<void>> Collector::fetch_inode(InodeId inode) {
   auto reply = co_await source_.router.call(inode.shard(), meta::GetAttributes(inode)).result();
   if (!reply && !is_gone(reply.error())) co_return fail(reply.error());
   if (reply) co_await stage_inode(std::move(reply->inode));
   co_return Result<void>();
 }
 
-Task<void> Collector::fetch_inodes(std::vector<InodeId> inodes) {
+Task<Result<void>> Collector::fetch_inodes(std::vector<InodeId> inodes) {
   std::set<InodeId> missing(inodes.begin(), inodes.end());
   meta::GetFilesReply reply = co_await source_.router.call(inodes[0].shard(), meta::GetFiles(inodes));
   for (meta::GetFilesReply::File& file : reply.files) {
     missing.erase(file.inode.id);
     co_await stage_inode(std::move(file.inode));
   }
-  std::vector<Task<void>> retries;  // each is gone, or in a transaction
+  std::vector<Task<Result<void>>> retries;  // each is gone, or in a transaction
   for (const InodeId inode : missing) retries.push_back(fetch_inode(inode));
   co_return co_await await_all(std::move(retries)).result();
 }
 
-Task<void> Collector::flush_if_full() {
+Task<Result<void>> Collector::flush_if_full() {
   if (touched_.size() >= kMaxTouched || names_.buffer.size() + inodes_.buffer.size() >= 2_MiB)
     co_await flush();
   co_return Result<void>();
 }
 
-Task<void> Collector::flush() {
+Task<Result<void>> Collector::flush() {
   const runtime::Mutex::Guard lock = co_await flushing_.lock();
-  std::vector<Task<void>> fetches;
+  std::vector<Task<Result<void>>> fetches;
   std::vector<InodeId> batch;
   for (const InodeId inode : std::exchange(touched_, {})) {
     if (!batch.empty() && (batch[0].shard() != inode.shard() || batch.size() == meta::kGetFilesMost))

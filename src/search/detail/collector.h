@@ -28,7 +28,7 @@ class Collector {
         scanned_(scanned) {}
 
   // Stages all changes after `from`, or the whole volume. Call it once. Errors: those of feed::Reader.
-  Task<Update> collect(std::optional<feed::Cursor> from, AtimeSweep* sweep);
+  Task<Result<Update>> collect(std::optional<feed::Cursor> from, AtimeSweep* sweep);
   bool has_rows() const { return sequence_ != 0; }
 
  private:
@@ -38,19 +38,19 @@ class Collector {
     u64 size = 0;
   };
 
-  Task<void> continue_sweep(AtimeSweep* sweep);
-  Task<void> scan_queued();
-  Task<void> scan_directory(InodeId directory);
+  Task<Result<void>> continue_sweep(AtimeSweep* sweep);
+  Task<Result<void>> scan_queued();
+  Task<Result<void>> scan_directory(InodeId directory);
   void queue_directory(InodeId directory);
-  Task<void> read_feed();
+  Task<Result<void>> read_feed();
   void stage_event(const meta::FeedEvent& event);
   void stage_name(const meta::EntryName& name, InodeId inode, bool present);
-  Task<void> stage_inode(meta::Inode inode);
-  Task<void> fetch_inodes(std::vector<InodeId> inodes);
-  Task<void> fetch_inode(InodeId inode);
-  Task<void> flush();
-  Task<void> flush_if_full();
-  Task<void> await_all(std::vector<Task<void>> tasks);
+  Task<Result<void>> stage_inode(meta::Inode inode);
+  Task<Result<void>> fetch_inodes(std::vector<InodeId> inodes);
+  Task<Result<void>> fetch_inode(InodeId inode);
+  Task<Result<void>> flush();
+  Task<Result<void>> flush_if_full();
+  Task<Result<void>> await_all(std::vector<Task<Result<void>>> tasks);
 
   const feed::Source& source_;
   StagedFile names_, inodes_;

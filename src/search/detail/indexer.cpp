@@ -18,7 +18,7 @@ constexpr runtime::Duration kGenerationGrace = 1min;  // for other programs that
 
 }  // namespace
 
-Task<void> set_indexed(feed::Source source, bool on) {
+Task<Result<void>> set_indexed(feed::Source source, bool on) {
   const Result<meta::Feed> feed = co_await source.describe().result();
   if (!feed && feed.error().code != Errc::not_configured) co_return fail(feed.error());
   if (on == (feed && feed->consumers.contains(meta::kIndexConsumer))) co_return Result<void>();
@@ -43,7 +43,7 @@ void Indexer::stop() {
   changed_.notify_all();
 }
 
-Task<Indexer::Version> Indexer::version(bool fresh) {
+Task<Result<Indexer::Version>> Indexer::version(bool fresh) {
   if (!fresh && current_.manifest) co_return current_;
   const u64 wanted = (fresh ? begun_ : ended_) + 1;
   wanted_ = std::max(wanted_, wanted);
@@ -55,7 +55,7 @@ Task<Indexer::Version> Indexer::version(bool fresh) {
   co_return current_;
 }
 
-Task<void> Indexer::refresh_atimes() {
+Task<Result<void>> Indexer::refresh_atimes() {
   for (const u64 wanted = sweeps_begun_ + 1; sweeps_ended_ < wanted;) {
     if (sweeps_begun_ < wanted) next_sweep_ = {};
     co_await version(true);
@@ -71,7 +71,7 @@ void Indexer::begin_sweep_if_due() {
   sweep_.queue.assign(must_rebuild_ ? 0 : 1, source_.volume.root);
 }
 
-runtime::Task<void> Indexer::run() {
+Task<void> Indexer::run() {
   runtime::Env& env = source_.env;
   if (const Result<Manifest> stored = co_await load_manifest(env, directory_))
     current_ = {std::make_shared<Manifest>(*stored), stored->as_of_ns};
@@ -100,7 +100,7 @@ runtime::Task<void> Indexer::run() {
   }
 }
 
-Task<void> Indexer::update() {
+Task<Result<void>> Indexer::update() {
   const Result<meta::Feed> feed = co_await source_.describe().result();
   if (!feed && feed.error().code != Errc::not_configured) co_return fail(feed.error());
   if (!feed || !feed->consumers.contains(meta::kIndexConsumer))
@@ -131,7 +131,7 @@ Task<void> Indexer::update() {
   co_return Result<void>();
 }
 
-Task<void> Indexer::collect_and_merge(std::optional<feed::Cursor> from, feed::Cursor acknowledged) {
+Task<Result<void>> Indexer::collect_and_merge(std::optional<feed::Cursor> from, feed::Cursor acknowledged) {
   runtime::Env& env = source_.env;
   const std::string staging = directory_ + "/staging";
   co_await make_private_directory(env, options_.directory);
@@ -158,7 +158,7 @@ Task<void> Indexer::collect_and_merge(std::optional<feed::Cursor> from, feed::Cu
   co_return Result<void>();
 }
 
-Task<void> Indexer::remove_old_generations() {
+Task<Result<void>> Indexer::remove_old_generations() {
   runtime::Env& env = source_.env;
   std::erase_if(retired_, [&](const auto& each) {
     return each.second.manifest.use_count() <= 1 && env.now() - each.second.at > kGenerationGrace;

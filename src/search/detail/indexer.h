@@ -17,18 +17,18 @@ class Indexer {
     i64 as_of_ns = 0;
   };
   // Waits for the first version, or with `fresh` for an update that begins after this call.
-  Task<Version> version(bool fresh);
+  Task<Result<Version>> version(bool fresh);
   // Waits until the index has the access times of all reads that the shards know now.
-  Task<void> refresh_atimes();
+  Task<Result<void>> refresh_atimes();
   const std::string& directory() const { return directory_; }
   u64 scanned() const { return scanned_ + sweep_.entries; }
 
  private:
-  runtime::Task<void> run();
-  Task<void> update();
+  Task<void> run();
+  Task<Result<void>> update();
   void begin_sweep_if_due();
-  Task<void> collect_and_merge(std::optional<feed::Cursor> from, feed::Cursor acknowledged);
-  Task<void> remove_old_generations();
+  Task<Result<void>> collect_and_merge(std::optional<feed::Cursor> from, feed::Cursor acknowledged);
+  Task<Result<void>> remove_old_generations();
 
   const feed::Source source_;
   const ServiceOptions& options_;

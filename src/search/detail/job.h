@@ -59,10 +59,11 @@ inline std::string bucket_file(const std::string& generation, u32 bucket) {
 }
 
 // Runs the job in a process of its own, which is killed if this frame is destroyed.
-Task<JobOutcome> run_job(runtime::Env& env, std::string directory, Job job, runtime::Instant deadline);
-Task<void> make_private_directory(runtime::Env& env, std::string path);
-runtime::Task<void> remove_tree(runtime::Env& env, std::string path);
-Task<Manifest> load_manifest(runtime::Env& env, std::string index);
+Task<Result<JobOutcome>> run_job(runtime::Env& env, std::string directory, Job job,
+                                 runtime::Instant deadline);
+Task<Result<void>> make_private_directory(runtime::Env& env, std::string path);
+Task<void> remove_tree(runtime::Env& env, std::string path);
+Task<Result<Manifest>> load_manifest(runtime::Env& env, std::string index);
 
 // In the worker.
 Result<Manifest> apply_update(const std::string& directory, const Job& job);

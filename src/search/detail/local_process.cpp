@@ -110,7 +110,8 @@ int run_worker(const std::string& job_directory) {
   return write_scratch(job_directory + "/outcome", wire::encode(*outcome)) ? 0 : 1;
 }
 
-Task<JobOutcome> run_job(runtime::Env& env, std::string directory, Job job, runtime::Instant deadline) {
+Task<Result<JobOutcome>> run_job(runtime::Env& env, std::string directory, Job job,
+                                 runtime::Instant deadline) {
   using namespace std::chrono_literals;
   WorkerProcess worker;
   Result<void> started;
@@ -131,7 +132,7 @@ Task<JobOutcome> run_job(runtime::Env& env, std::string directory, Job job, runt
   co_return outcome;
 }
 
-Task<void> make_private_directory(runtime::Env& env, std::string path) {
+Task<Result<void>> make_private_directory(runtime::Env& env, std::string path) {
   int error = 0;
   co_await env.offload().run(
       [&] { error = ::mkdir(runtime::pinned_path(path).c_str(), 0700) == 0 ? 0 : errno; });
@@ -139,12 +140,12 @@ Task<void> make_private_directory(runtime::Env& env, std::string path) {
   co_return Result<void>();
 }
 
-runtime::Task<void> remove_tree(runtime::Env& env, std::string path) {
+Task<void> remove_tree(runtime::Env& env, std::string path) {
   std::error_code ignored;  // the next sweep tries again
   co_await env.offload().run([&] { std::filesystem::remove_all(runtime::pinned_path(path), ignored); });
 }
 
-Task<Manifest> load_manifest(runtime::Env& env, std::string index) {
+Task<Result<Manifest>> load_manifest(runtime::Env& env, std::string index) {
   Result<Manifest> manifest;
   co_await env.offload().run([&] { manifest = read_record<Manifest>(index + "/current/_manifest"); });
   co_return manifest;

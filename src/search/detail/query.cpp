@@ -41,7 +41,7 @@ const cluster::NodeView* index_node(const cluster::ClusterMap& map, VolumeId vol
   return best;
 }
 
-Task<ResultPage> fetch_page(net::Client& rpc, cluster::Router& router, QueryRequest request) {
+Task<Result<ResultPage>> fetch_page(net::Client& rpc, cluster::Router& router, QueryRequest request) {
   if (request.position.job == 0) {
     (void)co_await router.refresh().result();  // if busy nodes answer too late, the last map will do
     if (const cluster::NodeView* node = index_node(router.map(), request.volume))

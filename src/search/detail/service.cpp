@@ -72,13 +72,13 @@ class NodeService final : public Service {
     return node != nullptr && node->id == options_.self;
   }
 
-  runtime::Task<void> follow_policies() {
+  Task<void> follow_policies() {
     for (;; co_await env_.executor().sleep(kPolicyInterval))
       runtime::report_outcome("index_assignment", co_await assign_indexers(VolumeId()));
   }
 
   // `queried` is taken over without delay. Returns whether it has index=on.
-  Task<bool> assign_indexers(VolumeId queried) {
+  Task<Result<bool>> assign_indexers(VolumeId queried) {
     const runtime::Mutex::Guard lock = co_await assigning_.lock();
     const meta::ListFeeds::Reply listed = co_await router_->call(ShardId{0}, meta::ListFeeds());
     std::set<VolumeId> indexed;
@@ -108,7 +108,7 @@ class NodeService final : public Service {
     co_return indexed.contains(queried);
   }
 
-  runtime::Task<void> sweep_periodically() {
+  Task<void> sweep_periodically() {
     for (;; co_await env_.executor().sleep(kAbandonedWhileRunning)) {
       std::erase_if(queries_, [this](const auto& each) {
         return env_.now() - each.second->polled >
@@ -118,7 +118,7 @@ class NodeService final : public Service {
     }
   }
 
-  Task<void> remove_unused(std::string prefix) {
+  Task<Result<void>> remove_unused(std::string prefix) {
     Result<std::vector<std::string>> names = co_await env_.disk().list(options_.directory).result();
     if (!names && names.error().code == Errc::not_found) co_return Result<void>();  // nothing was indexed yet
     for (const std::string& name : co_await std::move(names)) {
@@ -133,7 +133,7 @@ class NodeService final : public Service {
     co_return Result<void>();
   }
 
-  Task<std::shared_ptr<Indexer>> indexer_of(VolumeId volume) {
+  Task<Result<std::shared_ptr<Indexer>>> indexer_of(VolumeId volume) {
     if (!indexers_.contains(volume)) {
       const feed::Source source{env_, *router_, {.id = volume}};
       if (options_.index_on_demand) co_await set_indexed(source, true);
@@ -146,7 +146,7 @@ class NodeService final : public Service {
     co_return indexers_.at(volume);
   }
 
-  Task<ResultPage> execute(OpenQuery* query, QueryRequest request) {
+  Task<Result<ResultPage>> execute(OpenQuery* query, QueryRequest request) {
     query->indexer = co_await indexer_of(request.volume);
     if (request.query.fresh && request.query.kind == QueryKind::stale)
       co_await query->indexer->refresh_atimes();
@@ -160,7 +160,7 @@ class NodeService final : public Service {
     co_return head;
   }
 
-  runtime::Task<void> run_query(OpenQuery* query, QueryRequest request) {
+  Task<void> run_query(OpenQuery* query, QueryRequest request) {
     query->head = co_await execute(query, std::move(request));
     query->done.set();
   }
@@ -193,7 +193,7 @@ class NodeService final : public Service {
     return id;
   }
 
-  Task<ResultPage> read_page(const OpenQuery* query, Position position) {
+  Task<Result<ResultPage>> read_page(const OpenQuery* query, Position position) {
     ResultPage page = co_await query->head;
     const auto file = co_await env_.disk().open(query->directory + kResultRows, runtime::OpenMode::read_only);
     page.rows.resize(kPageBytes);
@@ -206,7 +206,8 @@ class NodeService final : public Service {
     co_return page;
   }
 
-  Task<net::TypedReply<ResultPage>> answer(QueryRequest request, std::shared_ptr<const net::Subject> from) {
+  Task<Result<net::TypedReply<ResultPage>>> answer(QueryRequest request,
+                                                   std::shared_ptr<const net::Subject> from) {
     if (!background_)
       co_return fail(Errc::unavailable, "the index's node is starting or stopping; try again");
     co_await apply_rights(*from, request);
