@@ -79,7 +79,7 @@ Result<void> Backlog::add(nlohmann::json record) const {
   return copy_owner(directory_, path);
 }
 
-Task<void> Backlog::flush(runtime::Env& env, cluster::Router& router) const {
+Task<Result<void>> Backlog::flush(runtime::Env& env, cluster::Router& router) const {
   const Log log{router, meta::kAdminLog};
   LockedFiles files;
   co_await env.offload().run([&] { files = lock_backlog(directory_, prefix_); });
@@ -93,14 +93,14 @@ Task<void> Backlog::flush(runtime::Env& env, cluster::Router& router) const {
   co_return Result<void>();
 }
 
-Task<bool> Backlog::submit(runtime::Env& env, cluster::Router& router, nlohmann::json record) const {
+Task<Result<bool>> Backlog::submit(runtime::Env& env, cluster::Router& router, nlohmann::json record) const {
   const Log log{router, meta::kAdminLog};
   if (co_await flush(env, router).result() && co_await log.append(record).result()) co_return true;
   co_await add(std::move(record));
   co_return false;
 }
 
-runtime::Task<void> flush_periodically(Backlog backlog, runtime::Env* env, cluster::Router* router) {
+Task<void> flush_periodically(Backlog backlog, runtime::Env* env, cluster::Router* router) {
   for (;;) {
     co_await runtime::sleep_until_round(env->executor(), kFlushInterval);
     runtime::report_outcome("audit_backlog", co_await backlog.flush(*env, *router).result());

@@ -13,15 +13,15 @@ class Backlog {
   // Blocks until the record is durable.
   Result<void> add(nlohmann::json record) const;
   // Moves the records to the cluster's log, oldest first. Does nothing while another process does that.
-  Task<void> flush(runtime::Env& env, cluster::Router& router) const;
+  Task<Result<void>> flush(runtime::Env& env, cluster::Router& router) const;
   // Appends to the cluster's log, or else to the backlog. Returns true in the first case.
-  Task<bool> submit(runtime::Env& env, cluster::Router& router, nlohmann::json record) const;
+  Task<Result<bool>> submit(runtime::Env& env, cluster::Router& router, nlohmann::json record) const;
 
  private:
   std::string cluster_file_, directory_, prefix_;
 };
 
 // A server's task.
-runtime::Task<void> flush_periodically(Backlog backlog, runtime::Env* env, cluster::Router* router);
+Task<void> flush_periodically(Backlog backlog, runtime::Env* env, cluster::Router* router);
 
 }  // namespace claudefs::manage::audit

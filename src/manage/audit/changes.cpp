@@ -12,7 +12,7 @@ using ConsumerAction = meta::UpdateConsumer::Action;
 constexpr std::size_t kAppendBytes = 256 << 10;
 constexpr runtime::Duration kRecordInterval = std::chrono::seconds(5);
 
-Task<std::optional<meta::FeedConsumer>> find_audit_consumer(const feed::Source* source) {
+Task<Result<std::optional<meta::FeedConsumer>>> find_audit_consumer(const feed::Source* source) {
   const Result<meta::Feed> found = co_await source->describe().result();
   if (!found && found.error().code != Errc::not_configured) co_return fail(found.error());
   if (!found || !found->consumers.contains(meta::kAuditConsumer)) co_return std::nullopt;
@@ -28,7 +28,7 @@ class ChangeRecorder {
         cursor_(cursor) {}
   feed::Cursor cursor() const { return cursor_; }
 
-  Task<void> catch_up() {
+  Task<Result<void>> catch_up() {
     head_ = co_await log_.head();
     if (head_.volume == source_.volume.id) cursor_ = std::max(cursor_, head_.cursor);
     const meta::FeedLag lag = (co_await source_.status(cursor_)).lag;
@@ -46,7 +46,7 @@ class ChangeRecorder {
   }
 
  private:
-  Task<void> record(const std::vector<feed::Change>& changes) {
+  Task<Result<void>> record(const std::vector<feed::Change>& changes) {
     std::vector<std::string> records;
     std::size_t bytes = 0;
     for (const feed::Change& change : changes) {
@@ -60,7 +60,7 @@ class ChangeRecorder {
     co_return Result<void>();
   }
 
-  Task<void> append(std::vector<std::string> records, feed::Cursor to) {
+  Task<Result<void>> append(std::vector<std::string> records, feed::Cursor to) {
     if (head_.next - head_.first >= max_records_)
       co_return fail(Errc::no_space,
                      "its audit log is full; run `claudefs audit export` and `claudefs audit trim`");
@@ -99,7 +99,7 @@ Result<std::vector<meta::Volume>> audited_volumes(meta::ShardMachine& machine) {
 
 }  // namespace
 
-Task<void> record_changes(feed::Source source, u64 max_records) {
+Task<Result<void>> record_changes(feed::Source source, u64 max_records) {
   const std::optional<meta::FeedConsumer> before = co_await find_audit_consumer(&source);
   if (!before) co_return Result<void>();
   ChangeRecorder recorder(source, before->cursor, max_records);
@@ -113,7 +113,7 @@ Task<void> record_changes(feed::Source source, u64 max_records) {
   co_return done;
 }
 
-Task<void> set_audited(feed::Source source, bool on, u64 max_records) {
+Task<Result<void>> set_audited(feed::Source source, bool on, u64 max_records) {
   if (on == (co_await find_audit_consumer(&source)).has_value()) co_return Result<void>();
   if (!on) {
     const Result<void> recorded = co_await record_changes(source, max_records).result();
@@ -131,12 +131,12 @@ Task<void> set_audited(feed::Source source, bool on, u64 max_records) {
   co_return co_await source.update_consumer(meta::kAuditConsumer, ConsumerAction::reset, state).result();
 }
 
-Task<void> delete_consumer(feed::Source source, std::string name) {
+Task<Result<void>> delete_consumer(feed::Source source, std::string name) {
   if (name == meta::kAuditConsumer) co_return co_await set_audited(source, false).result();
   co_return co_await source.update_consumer(std::move(name), ConsumerAction::remove).result();
 }
 
-runtime::Task<void> record_all_changes(meta::ShardService* service, cluster::Router* router) {
+Task<void> record_all_changes(meta::ShardService* service, cluster::Router* router) {
   runtime::Env& env = service->env();
   for (;;) {
     co_await runtime::sleep_until_round(env.executor(), kRecordInterval);

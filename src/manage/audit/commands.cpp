@@ -31,8 +31,8 @@ std::string acting_user() {
   return login == static_cast<uid_t>(-1) || login == ::geteuid() ? user : user_name(login) + " as " + user;
 }
 
-Task<void> send_record(runtime::Env& env, const cluster::ClusterSpec& spec, const Backlog& backlog,
-                       nlohmann::json record, bool& sent) {
+Task<Result<void>> send_record(runtime::Env& env, const cluster::ClusterSpec& spec, const Backlog& backlog,
+                               nlohmann::json record, bool& sent) {
   const ClusterClient cluster = connect_cluster(env, spec, {}, kRecordTimeout);
   const Result<bool> submitted = co_await backlog.submit(env, *cluster.router, std::move(record)).result();
   co_await cluster.rpc->stop();

@@ -49,7 +49,7 @@ Result<i64> parse_since(std::string_view text, i64 now) {
 }
 
 // Searches backwards page by page for the first line to show, so that memory does not grow with the log.
-Task<void> read_matching(Log log, Filter filter, u64 count, Log::Visit visit) {
+Task<Result<void>> read_matching(Log log, Filter filter, u64 count, Log::Visit visit) {
   constexpr u64 kSearchedLines = 2048;
   if (!filter.since && filter.user.empty() && filter.path.empty() && filter.outcome.empty())
     co_return co_await log.read_last(count, std::move(visit)).result();

@@ -19,6 +19,6 @@ struct Filter {              // what is not set matches all
 Result<i64> parse_since(std::string_view text, i64 now);
 
 // Visits the last `count` matching lines, oldest first.
-Task<void> read_matching(Log log, Filter filter, u64 count, Log::Visit visit);
+Task<Result<void>> read_matching(Log log, Filter filter, u64 count, Log::Visit visit);
 
 }  // namespace claudefs::manage::audit

@@ -2,21 +2,21 @@
 
 namespace claudefs::manage::audit {
 
-Task<ShardId> Log::shard() const {
+Task<Result<ShardId>> Log::shard() const {
   if (router.shard_count() == 0) co_await router.refresh();
   co_return meta::shard_of_log(name, router.shard_count());
 }
 
-Task<meta::AuditHead> Log::head() const {
+Task<Result<meta::AuditHead>> Log::head() const {
   co_return (co_await router.call(co_await shard(), meta::ReadAudit(name))).head;
 }
 
-Task<meta::AuditHead> Log::append(nlohmann::json record) const {
+Task<Result<meta::AuditHead>> Log::append(nlohmann::json record) const {
   const meta::AppendAudit op{name, {encode_record(std::move(record))}};
   co_return co_await router.call(co_await shard(), op);
 }
 
-Task<void> Log::read(u64 from, u64 end, Visit visit) const {
+Task<Result<void>> Log::read(u64 from, u64 end, Visit visit) const {
   constexpr u64 kPageLines = 2048;
   while (from < end) {
     const meta::ReadAudit ask{name, from, static_cast<u32>(std::min(end - from, kPageLines))};
@@ -29,13 +29,13 @@ Task<void> Log::read(u64 from, u64 end, Visit visit) const {
   co_return Result<void>();
 }
 
-Task<void> Log::read_last(u64 count, Visit visit) const {
+Task<Result<void>> Log::read_last(u64 count, Visit visit) const {
   const meta::AuditHead now = co_await head();
   co_return co_await read(now.next - std::min(count, now.next - now.first), now.next, std::move(visit))
       .result();
 }
 
-Task<void> Log::trim(u64 through, std::string hash) const {
+Task<Result<void>> Log::trim(u64 through, std::string hash) const {
   const meta::TrimAudit op{name, through, std::move(hash)};
   while ((co_await router.call(co_await shard(), op)).first <= through) continue;
   co_return Result<void>();
