@@ -37,26 +37,25 @@ struct SnapshotRestored {
 
 // Works on the volume of `files`, and must outlive its calls.
 struct SnapshotAdmin {
-  template <class T>
-  using Task = runtime::Task<Result<T>>;
-
   // Returns when the snapshot is ready. An empty name is made from the time; an empty path is the volume.
-  Task<meta::Snapshot> create(std::string name, std::string path = {}, bool temporary = false) const;
-  Task<meta::Snapshot> find(std::string name) const;
-  Task<std::vector<meta::Snapshot>> list() const;
-  Task<void> remove(std::vector<meta::SnapshotId> ids) const;
-  Task<meta::Snapshot> hold(std::string name, bool held) const;
-  Task<SnapshotSpace> measure() const;
+  runtime::Task<Result<meta::Snapshot>> create(std::string name, std::string path = {},
+                                               bool temporary = false) const;
+  runtime::Task<Result<meta::Snapshot>> find(std::string name) const;
+  runtime::Task<Result<std::vector<meta::Snapshot>>> list() const;
+  runtime::Task<Result<void>> remove(std::vector<meta::SnapshotId> ids) const;
+  runtime::Task<Result<meta::Snapshot>> hold(std::string name, bool held) const;
+  runtime::Task<Result<SnapshotSpace>> measure() const;
   // With an empty `snapshot`, of the present state.
-  Task<meta::Volume> clone(std::string snapshot, std::string name) const;
-  Task<void> wait_until_flattened(VolumeId clone) const;
+  runtime::Task<Result<meta::Volume>> clone(std::string snapshot, std::string name) const;
+  runtime::Task<Result<void>> wait_until_flattened(VolumeId clone) const;
   // The changes at and below `path`, sorted. With an empty `to`, up to the present.
-  Task<std::vector<SnapshotChange>> diff(std::string from, std::string to, std::string path = {}) const;
+  runtime::Task<Result<std::vector<SnapshotChange>>> diff(std::string from, std::string to,
+                                                          std::string path = {}) const;
   // Makes `path` as it was. What others change meanwhile is left alone, and counts as a failure.
-  Task<SnapshotRestored> restore(std::string snapshot, std::string path) const;
+  runtime::Task<Result<SnapshotRestored>> restore(std::string snapshot, std::string path) const;
   // Changes nothing. Fails if a limit or a protected file would keep restore() of the whole snapshot from
   // being complete.
-  Task<void> check_restore(std::string snapshot) const;
+  runtime::Task<Result<void>> check_restore(std::string snapshot) const;
 
   runtime::Env& env;
   cluster::Router& router;

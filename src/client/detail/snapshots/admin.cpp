@@ -7,6 +7,7 @@
 
 namespace claudefs::client {
 using namespace std::chrono_literals;
+using runtime::Task;
 namespace {
 
 // A change of any shard's leader spoils an attempt, and leaders move for a while after a node has returned.
@@ -14,13 +15,13 @@ constexpr int kSnapshotAttempts = 3;
 constexpr runtime::Duration kSnapshotRetryTime = 90s;
 
 template <class Op>
-SnapshotAdmin::Task<typename Op::Reply> call_catalog(const SnapshotAdmin* admin, Op op) {
+Task<Result<typename Op::Reply>> call_catalog(const SnapshotAdmin* admin, Op op) {
   Result<typename Op::Reply> reply = co_await admin->router.call(ShardId{0}, std::move(op)).result();
   if (!reply && reply.error().code == Errc::unsupported) co_return fail(Errc::unsupported, meta::kNeedsLevel);
   co_return reply;
 }
 
-SnapshotAdmin::Task<meta::Snapshot> wait_for_snapshot(const SnapshotAdmin* admin, meta::Snapshot snapshot) {
+Task<Result<meta::Snapshot>> wait_for_snapshot(const SnapshotAdmin* admin, meta::Snapshot snapshot) {
   for (const runtime::Instant began = admin->env.now(); snapshot.state == meta::SnapshotState::creating;) {
     admin->progress("waiting for clients to flush", 0, 0);
     co_await admin->env.executor().sleep(
@@ -30,8 +31,8 @@ SnapshotAdmin::Task<meta::Snapshot> wait_for_snapshot(const SnapshotAdmin* admin
   co_return snapshot;
 }
 
-SnapshotAdmin::Task<meta::CloneProgress::Reply> clone_progress(const SnapshotAdmin* admin, VolumeId clone) {
-  std::vector<SnapshotAdmin::Task<meta::CloneProgress::Reply>> calls;
+Task<Result<meta::CloneProgress::Reply>> clone_progress(const SnapshotAdmin* admin, VolumeId clone) {
+  std::vector<Task<Result<meta::CloneProgress::Reply>>> calls;
   for (u16 shard = 0; shard < admin->files.shard_count(); ++shard)
     calls.push_back(admin->router.call(ShardId{shard}, meta::CloneProgress{clone}));
   meta::CloneProgress::Reply sum{.started = true};
@@ -43,12 +44,11 @@ SnapshotAdmin::Task<meta::CloneProgress::Reply> clone_progress(const SnapshotAdm
   co_return sum;
 }
 
-SnapshotAdmin::Task<bool> is_flattening(const SnapshotAdmin* admin, VolumeId clone) {
+Task<Result<bool>> is_flattening(const SnapshotAdmin* admin, VolumeId clone) {
   co_return std::ranges::count((co_await call_catalog(admin, meta::ListClones())).volumes, clone) != 0;
 }
 
-SnapshotAdmin::Task<void> measure_shard(const SnapshotAdmin* admin, ShardId shard, SnapshotSpace* space,
-                                        u64* done) {
+Task<Result<void>> measure_shard(const SnapshotAdmin* admin, ShardId shard, SnapshotSpace* space, u64* done) {
   meta::MeasureSnapshots request{admin->files.volume().id, {}};
   do {
     meta::MeasureSnapshots::Reply page = co_await admin->router.call(shard, request);
@@ -117,7 +117,7 @@ std::map<meta::SnapshotId, u64> SnapshotSpace::unique(const std::set<meta::Snaps
   return out;
 }
 
-auto SnapshotAdmin::create(std::string name, std::string path, bool temporary) const -> Task<meta::Snapshot> {
+Task<Result<meta::Snapshot>> SnapshotAdmin::create(std::string name, std::string path, bool temporary) const {
   meta::CreateSnapshot request{.volume = files.volume().id, .name = std::move(name), .temporary = temporary};
   if (request.name.empty()) request.name = (temporary ? "temporary-" : "") + generate_snapshot_name(env);
   request.path = co_await normalize_volume_path(path);
@@ -144,13 +144,13 @@ auto SnapshotAdmin::create(std::string name, std::string path, bool temporary) c
   }
 }
 
-auto SnapshotAdmin::find(std::string name) const -> Task<meta::Snapshot> {
+Task<Result<meta::Snapshot>> SnapshotAdmin::find(std::string name) const {
   if (name.empty()) co_return fail(Errc::invalid_argument, "name the snapshot, as in VOLUME@NAME");
   const meta::FindSnapshot request{{files.volume().id, {}}, std::move(name)};
   co_return co_await wait_for_snapshot(this, co_await call_catalog(this, request));
 }
 
-auto SnapshotAdmin::list() const -> Task<std::vector<meta::Snapshot>> {
+Task<Result<std::vector<meta::Snapshot>>> SnapshotAdmin::list() const {
   std::vector<meta::Snapshot> all;
   for (meta::ListSnapshots request{{files.volume().id, {}}};; request.ref = all.back().ref) {
     meta::ListSnapshots::Reply page = co_await call_catalog(this, request);
@@ -159,7 +159,7 @@ auto SnapshotAdmin::list() const -> Task<std::vector<meta::Snapshot>> {
   }
 }
 
-auto SnapshotAdmin::remove(std::vector<meta::SnapshotId> ids) const -> Task<void> {
+Task<Result<void>> SnapshotAdmin::remove(std::vector<meta::SnapshotId> ids) const {
   meta::DeleteSnapshots batch{files.volume().id, {}};
   for (std::size_t i = 0; i < ids.size(); ++i) {
     batch.ids.push_back(ids[i]);
@@ -170,17 +170,17 @@ auto SnapshotAdmin::remove(std::vector<meta::SnapshotId> ids) const -> Task<void
   co_return Result<void>();
 }
 
-auto SnapshotAdmin::hold(std::string name, bool held) const -> Task<meta::Snapshot> {
+Task<Result<meta::Snapshot>> SnapshotAdmin::hold(std::string name, bool held) const {
   const meta::Snapshot snapshot = co_await find(std::move(name));
   co_return co_await call_catalog(this, meta::HoldSnapshot(snapshot.ref, held));
 }
 
-auto SnapshotAdmin::measure() const -> Task<SnapshotSpace> {
+Task<Result<SnapshotSpace>> SnapshotAdmin::measure() const {
   constexpr u16 kShardsAtOnce = 16;
   SnapshotSpace space;
   u64 done = 0;
   for (u16 shard = 0; shard < files.shard_count();) {
-    std::vector<Task<void>> calls;
+    std::vector<Task<Result<void>>> calls;
     for (; shard < files.shard_count() && calls.size() < kShardsAtOnce; ++shard)
       calls.push_back(measure_shard(this, ShardId{shard}, &space, &done));
     for (auto& result : co_await runtime::join_all(env.executor(), std::move(calls)))
@@ -189,7 +189,7 @@ auto SnapshotAdmin::measure() const -> Task<SnapshotSpace> {
   co_return space;
 }
 
-auto SnapshotAdmin::clone(std::string snapshot, std::string name) const -> Task<meta::Volume> {
+Task<Result<meta::Volume>> SnapshotAdmin::clone(std::string snapshot, std::string name) const {
   auto step = snapshot.empty() ? create("", "", true) : find(snapshot);
   const meta::Snapshot source = co_await std::move(step);
   const meta::CreateClone request{source.ref, std::move(name), env.random().next()};
@@ -202,7 +202,7 @@ auto SnapshotAdmin::clone(std::string snapshot, std::string name) const -> Task<
   co_return made;
 }
 
-auto SnapshotAdmin::wait_until_flattened(VolumeId clone) const -> Task<void> {
+Task<Result<void>> SnapshotAdmin::wait_until_flattened(VolumeId clone) const {
   while (co_await is_flattening(this, clone)) {
     progress("flattening the clone, files", (co_await clone_progress(this, clone)).imported, 0);
     co_await env.executor().sleep(500ms);

@@ -192,8 +192,8 @@ const char* name_of(SnapshotChange::Kind kind) {
   return kNames.at(static_cast<std::size_t>(kind));
 }
 
-auto SnapshotAdmin::diff(std::string from, std::string to, std::string path) const
-    -> Task<std::vector<SnapshotChange>> {
+Task<Result<std::vector<SnapshotChange>>> SnapshotAdmin::diff(std::string from, std::string to,
+                                                              std::string path) const {
   const meta::Snapshot older = co_await find(std::move(from));
   path = co_await path_in_snapshot(older, path);
   auto step = to.empty() ? create("", "", true) : find(to);

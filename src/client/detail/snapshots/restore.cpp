@@ -357,7 +357,7 @@ Task<Result<Inode>> find_in_snapshot(FileSystem* files, meta::Snapshot snapshot,
 
 }  // namespace
 
-auto SnapshotAdmin::restore(std::string name, std::string path) const -> Task<SnapshotRestored> {
+Task<Result<SnapshotRestored>> SnapshotAdmin::restore(std::string name, std::string path) const {
   const meta::Snapshot snapshot = co_await find(std::move(name));
   path = co_await path_in_snapshot(snapshot, path);
   co_await find_in_snapshot(&files, snapshot, path);
@@ -376,7 +376,7 @@ auto SnapshotAdmin::restore(std::string name, std::string path) const -> Task<Sn
                              done.error().to_string(), report.replaced.name));
 }
 
-auto SnapshotAdmin::check_restore(std::string name) const -> Task<void> {
+Task<Result<void>> SnapshotAdmin::check_restore(std::string name) const {
   const meta::Snapshot snapshot = co_await find(std::move(name));
   co_await check_snapshot_space(this);
   const Inode wanted = co_await find_in_snapshot(&files, snapshot, snapshot.path);
