@@ -8,6 +8,7 @@
 namespace claudefs::simulator {
 
 using namespace std::chrono_literals;
+using runtime::Task;
 
 namespace {
 
@@ -21,15 +22,14 @@ client::NewNode outage_node(const std::pair<InodeId, std::string>& name) {
   return {.parent = name.first, .name = name.second, .mode = 0755};
 }
 
-runtime::Task<Result<std::string>> read_open_file(client::FileSystem* files, client::HandleId handle) {
+Task<Result<std::string>> read_open_file(client::FileSystem* files, client::HandleId handle) {
   std::string content;
   const client::ReadResult got = co_await files->read(handle, 0, 16_MiB);
   for (const Buffer& piece : got.pieces) content += piece.text();
   co_return content;
 }
 
-runtime::Task<Result<std::string>> read_named_file(client::FileSystem* files, InodeId parent,
-                                                   std::string name) {
+Task<Result<std::string>> read_named_file(client::FileSystem* files, InodeId parent, std::string name) {
   const client::Inode found = co_await files->lookup(parent, name);
   const client::Opened file = co_await files->open(found.id, client::OpenFlags());
   std::string content = co_await read_open_file(files, file.handle);
@@ -37,7 +37,7 @@ runtime::Task<Result<std::string>> read_named_file(client::FileSystem* files, In
   co_return content;
 }
 
-runtime::Task<Result<client::Opened>> open_or_create(client::FileSystem* files, client::NewNode node) {
+Task<Result<client::Opened>> open_or_create(client::FileSystem* files, client::NewNode node) {
   for (;;) {
     const Result<client::Inode> found = co_await files->lookup(node.parent, node.name).result();
     if (found) co_return co_await files->open(found->id, for_writing());
@@ -46,8 +46,7 @@ runtime::Task<Result<client::Opened>> open_or_create(client::FileSystem* files, 
   }
 }
 
-runtime::Task<Result<std::vector<client::DirectoryEntry>>> list_whole(client::FileSystem* files,
-                                                                      InodeId directory) {
+Task<Result<std::vector<client::DirectoryEntry>>> list_whole(client::FileSystem* files, InodeId directory) {
   const client::HandleId handle = co_await files->open_directory(directory);
   std::vector<client::DirectoryEntry> all;
   for (;;) {
@@ -94,7 +93,7 @@ OutageJob::Name OutageJob::any_own_name() {
   return {directory, fmt::format("f{}", random_.between(1, kOwnNames))};
 }
 
-runtime::Task<void> OutageJob::run() {
+Task<void> OutageJob::run() {
   Result<void> done = co_await prepare();
   for (u32 i = 0; i < kOutageRounds && done; ++i) done = co_await round();
   if (!done && done.error().code != Errc::quota_exceeded)  // the run's operator sets limits at random
@@ -102,7 +101,7 @@ runtime::Task<void> OutageJob::run() {
   done_ = true;
 }
 
-OutageJob::Task<void> OutageJob::prepare() {
+Task<Result<void>> OutageJob::prepare() {
   while (!has_level(cluster_, meta::kReplayLevel)) co_await writer_.node->executor().sleep(1s);
   start_rival(mount_rival());
   co_await rival_done();
@@ -112,7 +111,7 @@ OutageJob::Task<void> OutageJob::prepare() {
 }
 
 // With names=sync, so that the servers spread the directories over the shards.
-OutageJob::Task<void> OutageJob::mount_rival() {
+Task<Result<void>> OutageJob::mount_rival() {
   rival_.mount = co_await mount_at(rival_.node, settings(client::NameSync::sync));
   for (const char* suffix : {".a", ".b", ".shared"}) {
     const client::NewNode node = outage_node({meta::kRootInode, name_ + suffix});
@@ -123,7 +122,7 @@ OutageJob::Task<void> OutageJob::mount_rival() {
   co_return Result<void>();
 }
 
-OutageJob::Task<void> OutageJob::round() {
+Task<Result<void>> OutageJob::round() {
   client::FileSystem& files = writer_.mount->files();
   const client::NewNode lock_file = outage_node({own_directories_[0], fmt::format("lock{}", ++serial_)});
   const client::Opened lock = co_await files.create_file(lock_file, for_writing());
@@ -193,7 +192,7 @@ void OutageJob::strike() {
   healed_ = world.now() + begin;
 }
 
-OutageJob::Task<void> OutageJob::edit(client::HandleId handle, std::string* content) {
+Task<Result<void>> OutageJob::edit(client::HandleId handle, std::string* content) {
   const std::string bytes = new_content();
   const bool appends = one_in(2);
   const u64 offset = appends ? content->size() : random_.between(0, content->size());
@@ -202,7 +201,7 @@ OutageJob::Task<void> OutageJob::edit(client::HandleId handle, std::string* cont
   co_return Result<void>();
 }
 
-OutageJob::Task<void> OutageJob::change_own_file() {
+Task<Result<void>> OutageJob::change_own_file() {
   client::FileSystem& files = writer_.mount->files();
   const Name name = any_own_name(), other = any_own_name();
   if (own_files_.contains(name) && one_in(5)) {
@@ -227,7 +226,7 @@ OutageJob::Task<void> OutageJob::change_own_file() {
   co_return co_await files.rename(rename).result();
 }
 
-OutageJob::Task<void> OutageJob::contest(client::HandleId lock) {
+Task<Result<void>> OutageJob::contest(client::HandleId lock) {
   client::FileSystem& files = writer_.mount->files();
   const client::Opened file = co_await open_or_create(&files, outage_node(contest_.name));
   contest_.written = new_content();
@@ -238,22 +237,22 @@ OutageJob::Task<void> OutageJob::contest(client::HandleId lock) {
   co_return Result<void>();
 }
 
-void OutageJob::start_rival(Task<void> work) {
+void OutageJob::start_rival(Task<Result<void>> work) {
   rival_result_.reset();
   rival_.scope->spawn(run_rival(std::move(work)));
 }
 
-runtime::Task<void> OutageJob::run_rival(Task<void> work) {
+Task<void> OutageJob::run_rival(Task<Result<void>> work) {
   co_await rival_.node->executor().sleep(1ms);  // from here on it runs on its own machine
   rival_result_ = co_await std::move(work);
 }
 
-OutageJob::Task<void> OutageJob::rival_done() {
+Task<Result<void>> OutageJob::rival_done() {
   while (!rival_result_) co_await writer_.node->executor().sleep(100ms);
   co_return *rival_result_;
 }
 
-OutageJob::Task<void> OutageJob::interfere() {
+Task<Result<void>> OutageJob::interfere() {
   client::FileSystem& files = rival_.mount->files();
   co_await rival_.node->executor().sleep(random_.between_times(0s, 12s));
   if (!one_in(3)) {
@@ -270,14 +269,14 @@ OutageJob::Task<void> OutageJob::interfere() {
   co_return Result<void>();
 }
 
-OutageJob::Task<void> OutageJob::try_lock() {
+Task<Result<void>> OutageJob::try_lock() {
   client::FileSystem& files = rival_.mount->files();
   const client::Opened file = co_await files.open(contest_.locked, for_writing());
   if (co_await files.set_lock(file.handle, client::Lock(2, false, true))) contest_.rival_locked = true;
   co_return co_await files.release(file.handle).result();
 }
 
-OutageJob::Task<void> OutageJob::verify() {
+Task<Result<void>> OutageJob::verify() {
   client::FileSystem& files = rival_.mount->files();
   for (const InodeId directory : own_directories_)
     for (u64 number = 1; number <= kOwnNames; ++number) {
@@ -299,7 +298,7 @@ OutageJob::Task<void> OutageJob::verify() {
 }
 
 // A part of the file may have become durable before the outage.
-OutageJob::Task<bool> OutageJob::is_recovered(std::string in_place) {
+Task<Result<bool>> OutageJob::is_recovered(std::string in_place) {
   client::FileSystem& files = rival_.mount->files();
   const std::string& written = contest_.written;
   const std::size_t from = in_place.size() == kRivalBytes.size() ? 0 : in_place.size();

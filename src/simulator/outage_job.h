@@ -18,8 +18,6 @@ class OutageJob {
   bool is_done() const { return done_; }
 
  private:
-  template <class T>
-  using Task = runtime::Task<Result<T>>;
   using Name = std::pair<InodeId, std::string>;
   struct Contest {
     Name name;
@@ -29,21 +27,21 @@ class OutageJob {
   };
 
   runtime::Task<void> run();
-  Task<void> prepare();
-  Task<void> round();
+  runtime::Task<Result<void>> prepare();
+  runtime::Task<Result<void>> round();
   void strike();
-  Task<void> change_own_file();
-  Task<void> edit(client::HandleId handle, std::string* content);
-  Task<void> contest(client::HandleId lock);
+  runtime::Task<Result<void>> change_own_file();
+  runtime::Task<Result<void>> edit(client::HandleId handle, std::string* content);
+  runtime::Task<Result<void>> contest(client::HandleId lock);
   // Runs `work` on the rival's machine; rival_done() waits for it.
-  void start_rival(Task<void> work);
-  runtime::Task<void> run_rival(Task<void> work);
-  Task<void> rival_done();
-  Task<void> mount_rival();
-  Task<void> interfere();
-  Task<void> try_lock();
-  Task<void> verify();
-  Task<bool> is_recovered(std::string in_place);
+  void start_rival(runtime::Task<Result<void>> work);
+  runtime::Task<void> run_rival(runtime::Task<Result<void>> work);
+  runtime::Task<Result<void>> rival_done();
+  runtime::Task<Result<void>> mount_rival();
+  runtime::Task<Result<void>> interfere();
+  runtime::Task<Result<void>> try_lock();
+  runtime::Task<Result<void>> verify();
+  runtime::Task<Result<bool>> is_recovered(std::string in_place);
   client::ClusterMount::Settings settings(client::NameSync names) const;
   bool one_in(u64 count) { return random_.between(1, count) == 1; }
   std::string new_content();

@@ -10,6 +10,7 @@
 namespace claudefs::simulator {
 
 using namespace std::chrono_literals;
+using runtime::Task;
 
 namespace {
 constexpr u32 kRecoveryRounds = 3;
@@ -40,7 +41,7 @@ client::ClusterMount::Settings RecoveryJob::settings(client::NameSync names) {
   return out;
 }
 
-runtime::Task<void> RecoveryJob::run() {
+Task<void> RecoveryJob::run() {
   Result<void> done = co_await prepare();
   for (u32 i = 0; i < kRecoveryRounds && done; ++i) {
     has_outages_ |= i + 1 == kRecoveryRounds;
@@ -59,7 +60,7 @@ runtime::Task<void> RecoveryJob::run() {
 }
 
 // If the other mount has names=sync, the servers spread the directories over the shards.
-RecoveryJob::Task<void> RecoveryJob::prepare() {
+Task<Result<void>> RecoveryJob::prepare() {
   while (!has_level(cluster_, meta::kReplayLevel)) co_await host_.node->executor().sleep(1s);
   other_->start(settings(one_in(3) ? client::NameSync::fast : client::NameSync::sync), 1);
   const client::NameSync names = one_in(3) ? client::NameSync::sync : client::NameSync::fast;
@@ -86,9 +87,9 @@ RecoveryJob::Task<void> RecoveryJob::prepare() {
   co_return Result<void>();
 }
 
-RecoveryJob::Task<void> RecoveryJob::round() {
+Task<Result<void>> RecoveryJob::round() {
   own_->set_killing(true);
-  std::vector<Task<void>> work;
+  std::vector<Task<Result<void>>> work;
   for (RecoveryProgram& program : programs_) work.push_back(run_program(&program));
   if (one_in(2)) work.push_back(append_to_log(own()));
   if (one_in(4)) work.push_back(append_to_log(other()));
@@ -111,7 +112,7 @@ RecoveryJob::Task<void> RecoveryJob::round() {
   co_return Result<void>();
 }
 
-RecoveryJob::Task<void> RecoveryJob::run_program(RecoveryProgram* program) {
+Task<Result<void>> RecoveryJob::run_program(RecoveryProgram* program) {
   for (u64 turns = random_.between(10, 40); turns != 0; --turns) {
     co_await program->turn();
     if (one_in(4)) co_await own_->pause(random_.between_times(0ms, one_in(10) ? 1200ms : 20ms));
@@ -119,7 +120,7 @@ RecoveryJob::Task<void> RecoveryJob::run_program(RecoveryProgram* program) {
   co_return Result<void>();
 }
 
-RecoveryJob::Task<void> RecoveryJob::append_to_log(MountUser user) {
+Task<Result<void>> RecoveryJob::append_to_log(MountUser user) {
   SystemCall request{.verb = CallVerb::open, .inode = log_, .number = kOpenPastCache};
   request.handle = (co_await user.call(request)).handle;
   request.verb = CallVerb::append;
@@ -132,7 +133,7 @@ RecoveryJob::Task<void> RecoveryJob::append_to_log(MountUser user) {
 }
 
 // Each row is written once, so that the mounts get range leases.
-RecoveryJob::Task<void> RecoveryJob::fill_table(MountUser user) {
+Task<Result<void>> RecoveryJob::fill_table(MountUser user) {
   constexpr u64 kRows = 16, kRowBytes = 4_KiB;
   SystemCall request{.verb = CallVerb::open, .inode = table_, .number = kOpenToWrite};
   request.handle = (co_await user.call(request)).handle;
@@ -173,7 +174,7 @@ void RecoveryJob::cut_off() {
   healed_ = world.now() + begin + time;
 }
 
-RecoveryJob::Task<void> RecoveryJob::verify() {
+Task<Result<void>> RecoveryJob::verify() {
   const MountUser writer = own(), reader = other();
   u64 handles = 0;
   for (RecoveryProgram& program : programs_) {

@@ -25,16 +25,13 @@ class RecoveryJob {
   bool is_done() const { return done_; }
 
  private:
-  template <class T>
-  using Task = runtime::Task<Result<T>>;
-
   runtime::Task<void> run();
-  Task<void> prepare();
-  Task<void> round();
-  Task<void> run_program(RecoveryProgram* program);
-  Task<void> append_to_log(MountUser user);
-  Task<void> fill_table(MountUser user);
-  Task<void> verify();
+  runtime::Task<Result<void>> prepare();
+  runtime::Task<Result<void>> round();
+  runtime::Task<Result<void>> run_program(RecoveryProgram* program);
+  runtime::Task<Result<void>> append_to_log(MountUser user);
+  runtime::Task<Result<void>> fill_table(MountUser user);
+  runtime::Task<Result<void>> verify();
   void cut_off();
   client::ClusterMount::Settings settings(client::NameSync names);
   MountUser own() { return {*own_, uid_}; }

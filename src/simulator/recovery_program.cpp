@@ -8,6 +8,7 @@
 namespace claudefs::simulator {
 
 using namespace std::chrono_literals;
+using runtime::Task;
 
 namespace {
 
@@ -21,14 +22,14 @@ void overwrite(std::string& content, u64 offset, const std::string& bytes) {
 
 }  // namespace
 
-runtime::Task<Result<CallReply>> MountUser::call(SystemCall request) const {
+Task<Result<CallReply>> MountUser::call(SystemCall request) const {
   request.uid = uid;
   Result<CallReply> reply = co_await mount.call(request).result();
   if (!reply) reply.error().text = fmt::format("{}: {}", request.to_string(), reply.error().text);
   co_return reply;
 }
 
-runtime::Task<Result<void>> MountUser::close(InodeId inode, client::HandleId handle) const {
+Task<Result<void>> MountUser::close(InodeId inode, client::HandleId handle) const {
   SystemCall request{.verb = CallVerb::flush, .inode = inode, .handle = handle};
   co_await call(request);
   request.verb = CallVerb::release;
@@ -36,7 +37,7 @@ runtime::Task<Result<void>> MountUser::close(InodeId inode, client::HandleId han
   co_return Result<void>();
 }
 
-runtime::Task<Result<std::string>> MountUser::read_file(InodeId inode) const {
+Task<Result<std::string>> MountUser::read_file(InodeId inode) const {
   SystemCall request{.verb = CallVerb::open, .inode = inode};
   request.handle = (co_await call(request)).handle;
   request.verb = CallVerb::read;
@@ -45,7 +46,7 @@ runtime::Task<Result<std::string>> MountUser::read_file(InodeId inode) const {
   co_return content;
 }
 
-runtime::Task<Result<std::set<std::string>>> MountUser::list(InodeId directory) const {
+Task<Result<std::set<std::string>>> MountUser::list(InodeId directory) const {
   SystemCall request{.verb = CallVerb::open_directory, .inode = directory};
   request.handle = (co_await call(request)).handle;
   request.verb = CallVerb::list;
@@ -80,7 +81,7 @@ void RecoveryProgram::remove_name(const Name& name) {
   if (const auto removed = names_.extract(name)) --removed.mapped()->links;
 }
 
-RecoveryProgram::Task<void> RecoveryProgram::turn() {
+Task<Result<void>> RecoveryProgram::turn() {
   const u64 choice = random_.between(0, 19);
   if (choice < 3) return change_name();
   if (choice < 4) return change_directory();
@@ -96,7 +97,7 @@ RecoveryProgram::Task<void> RecoveryProgram::turn() {
   return choice < 16 ? use_handle(open) : write(open);
 }
 
-RecoveryProgram::Task<void> RecoveryProgram::open_file() {
+Task<Result<void>> RecoveryProgram::open_file() {
   const Name name = any_name();
   SystemCall request{.verb = one_in(8) ? CallVerb::create_unnamed : CallVerb::create,
                      .inode = name.first,
@@ -121,7 +122,7 @@ RecoveryProgram::Task<void> RecoveryProgram::open_file() {
   co_return Result<void>();
 }
 
-RecoveryProgram::Task<void> RecoveryProgram::close_file() {
+Task<Result<void>> RecoveryProgram::close_file() {
   std::swap(open_[random_.between(0, open_.size() - 1)], open_.back());
   const Open open = std::move(open_.back());
   open_.pop_back();
@@ -130,7 +131,7 @@ RecoveryProgram::Task<void> RecoveryProgram::close_file() {
 }
 
 // Several writes with short pauses, so that some meet the write-back of the others.
-RecoveryProgram::Task<void> RecoveryProgram::write(Open open) {
+Task<Result<void>> RecoveryProgram::write(Open open) {
   std::string& content = open.file->content;
   const bool appends = one_in(3);
   for (u64 left = random_.between(1, 5); left != 0; --left) {
@@ -147,7 +148,7 @@ RecoveryProgram::Task<void> RecoveryProgram::write(Open open) {
   co_return Result<void>();
 }
 
-RecoveryProgram::Task<void> RecoveryProgram::use_handle(Open open) {
+Task<Result<void>> RecoveryProgram::use_handle(Open open) {
   File& file = *open.file;
   SystemCall request{.inode = file.id, .handle = open.handle};
   const u64 choice = random_.between(0, 7);
@@ -176,7 +177,7 @@ RecoveryProgram::Task<void> RecoveryProgram::use_handle(Open open) {
   co_return Result<void>();
 }
 
-RecoveryProgram::Task<void> RecoveryProgram::change_attributes(FilePtr file) {
+Task<Result<void>> RecoveryProgram::change_attributes(FilePtr file) {
   SystemCall request{.inode = file->id};
   if (one_in(2)) {
     request.verb = CallVerb::chmod;
@@ -192,7 +193,7 @@ RecoveryProgram::Task<void> RecoveryProgram::change_attributes(FilePtr file) {
   co_return Result<void>();
 }
 
-RecoveryProgram::Task<void> RecoveryProgram::change_name() {
+Task<Result<void>> RecoveryProgram::change_name() {
   const Name name = any_name(), to = any_name();
   SystemCall request{CallVerb::unlink, name.first, name.second};
   request.new_parent = to.first;
@@ -226,7 +227,7 @@ RecoveryProgram::Task<void> RecoveryProgram::change_name() {
 }
 
 // If the other mount does the same, they share the directory.
-RecoveryProgram::Task<void> RecoveryProgram::change_many_names() {
+Task<Result<void>> RecoveryProgram::change_many_names() {
   for (u64 left = random_.between(4, 12); left != 0; --left) {
     SystemCall request{CallVerb::create, directories_.front(), fmt::format("{}t{}", prefix_, ++serial_)};
     const CallReply made = co_await own_.call(request);
@@ -238,7 +239,7 @@ RecoveryProgram::Task<void> RecoveryProgram::change_many_names() {
   co_return Result<void>();
 }
 
-RecoveryProgram::Task<void> RecoveryProgram::change_directory() {
+Task<Result<void>> RecoveryProgram::change_directory() {
   if (one_in(3)) {
     SystemCall request{.verb = CallVerb::open_directory, .inode = directories_.front()};
     if (listing_ == client::HandleId{}) listing_ = (co_await own_.call(request)).handle;
@@ -272,7 +273,7 @@ RecoveryProgram::Task<void> RecoveryProgram::change_directory() {
 }
 
 // The other mount may miss changes only if the session has expired since they were made.
-RecoveryProgram::Task<void> RecoveryProgram::look_from_other_mount() {
+Task<Result<void>> RecoveryProgram::look_from_other_mount() {
   Name name = any_name();
   if (const auto used = names_.lower_bound(name); used != names_.end() && !one_in(4)) name = used->first;
   if (one_in(2)) own_.mount.kill_after(0ns);
@@ -286,7 +287,7 @@ RecoveryProgram::Task<void> RecoveryProgram::look_from_other_mount() {
 }
 
 // After an fsync, so that it is no conflict even if the session has expired.
-RecoveryProgram::Task<void> RecoveryProgram::change_on_other_mount(Open open) {
+Task<Result<void>> RecoveryProgram::change_on_other_mount(Open open) {
   File& file = *open.file;
   SystemCall request{.verb = CallVerb::fsync, .inode = file.id, .handle = open.handle};
   co_await own_.call(request);
@@ -312,14 +313,14 @@ RecoveryProgram::Task<void> RecoveryProgram::change_on_other_mount(Open open) {
   co_return co_await compare_attributes(&own_, open.file).result();
 }
 
-RecoveryProgram::Task<void> RecoveryProgram::must_fail(const MountUser* user, SystemCall request, Errc code) {
+Task<Result<void>> RecoveryProgram::must_fail(const MountUser* user, SystemCall request, Errc code) {
   const Result<CallReply> reply = co_await user->call(request).result();
   if (reply)
     co_return fail(Errc::corrupt, fmt::format("{} must fail: {}", request.to_string(), name_of(code)));
   co_return reply.error().code == code ? Result<void>() : fail(reply.error());
 }
 
-RecoveryProgram::Task<void> RecoveryProgram::compare_name(const MountUser* user, Name name) {
+Task<Result<void>> RecoveryProgram::compare_name(const MountUser* user, Name name) {
   SystemCall request{CallVerb::lookup, name.first, name.second};
   if (!names_.contains(name)) co_return co_await must_fail(user, request, Errc::not_found).result();
   const FilePtr file = names_.at(name);
@@ -339,7 +340,7 @@ RecoveryProgram::Task<void> RecoveryProgram::compare_name(const MountUser* user,
   co_return same;
 }
 
-RecoveryProgram::Task<void> RecoveryProgram::compare_attributes(const MountUser* user, FilePtr file) {
+Task<Result<void>> RecoveryProgram::compare_attributes(const MountUser* user, FilePtr file) {
   const SystemCall stat{CallVerb::stat, file->id};
   const client::Inode found = (co_await user->call(stat)).inode;
   if (found.size == file->content.size() && found.mode == file->mode && found.nlink == file->links)
@@ -351,7 +352,7 @@ RecoveryProgram::Task<void> RecoveryProgram::compare_attributes(const MountUser*
 }
 
 // And its lock.
-RecoveryProgram::Task<void> RecoveryProgram::compare_content(const MountUser* user, Open open) {
+Task<Result<void>> RecoveryProgram::compare_content(const MountUser* user, Open open) {
   const File& file = *open.file;
   const std::string& where = user->mount.machine().name();
   SystemCall request{.verb = CallVerb::read, .inode = file.id, .handle = open.handle};
@@ -369,8 +370,7 @@ RecoveryProgram::Task<void> RecoveryProgram::compare_content(const MountUser* us
                  fmt::format("{:#x} is {} on {}", file.id, is_locked ? "not locked" : "still locked", where));
 }
 
-RecoveryProgram::Task<void> RecoveryProgram::compare_listing(InodeId directory,
-                                                             std::set<std::string> listed) {
+Task<Result<void>> RecoveryProgram::compare_listing(InodeId directory, std::set<std::string> listed) {
   std::erase_if(listed, [this](const std::string& name) { return !name.starts_with(prefix_); });
   std::set<std::string> expected;
   for (const auto& [name, file] : names_)
@@ -380,7 +380,7 @@ RecoveryProgram::Task<void> RecoveryProgram::compare_listing(InodeId directory,
   co_return fail(Errc::corrupt, fmt::format("{:#x} lists {}; expected {}", directory, listed, expected));
 }
 
-RecoveryProgram::Task<void> RecoveryProgram::compare_all() {
+Task<Result<void>> RecoveryProgram::compare_all() {
   for (const Open& open : open_) co_await compare_content(&own_, open);
   for (const InodeId directory : directories_)
     co_await compare_listing(directory, co_await other_.list(directory));

@@ -16,17 +16,14 @@ struct MountUser {
   runtime::Task<Result<std::set<std::string>>> list(InodeId directory) const;
 };
 
+// A wrong result is an error too, with the code `corrupt`.
 class RecoveryProgram {
  public:
-  // A wrong result is an error too, with the code `corrupt`.
-  template <class T>
-  using Task = runtime::Task<Result<T>>;
-
   // Its names begin with `prefix`.
   RecoveryProgram(MountUser own, MountUser other, std::vector<InodeId> directories, std::string prefix,
                   sim::RandomStream random);
-  Task<void> turn();
-  Task<void> compare_all();  // after a sync
+  runtime::Task<Result<void>> turn();
+  runtime::Task<Result<void>> compare_all();  // after a sync
   std::size_t open_files_on(const RecoveringMount& mount) const {
     return &mount == &own_.mount ? open_.size() : 0;
   }
@@ -49,22 +46,22 @@ class RecoveryProgram {
     bool may_write = true;
   };
 
-  Task<void> open_file();
-  Task<void> close_file();
-  Task<void> write(Open open);
-  Task<void> use_handle(Open open);
-  Task<void> change_attributes(FilePtr file);
-  Task<void> change_name();
-  Task<void> change_many_names();
-  Task<void> change_directory();
-  Task<void> look_from_other_mount();
-  Task<void> change_on_other_mount(Open open);
+  runtime::Task<Result<void>> open_file();
+  runtime::Task<Result<void>> close_file();
+  runtime::Task<Result<void>> write(Open open);
+  runtime::Task<Result<void>> use_handle(Open open);
+  runtime::Task<Result<void>> change_attributes(FilePtr file);
+  runtime::Task<Result<void>> change_name();
+  runtime::Task<Result<void>> change_many_names();
+  runtime::Task<Result<void>> change_directory();
+  runtime::Task<Result<void>> look_from_other_mount();
+  runtime::Task<Result<void>> change_on_other_mount(Open open);
 
-  Task<void> must_fail(const MountUser* user, SystemCall request, Errc code);
-  Task<void> compare_name(const MountUser* user, Name name);
-  Task<void> compare_attributes(const MountUser* user, FilePtr file);
-  Task<void> compare_content(const MountUser* user, Open open);
-  Task<void> compare_listing(InodeId directory, std::set<std::string> listed);
+  runtime::Task<Result<void>> must_fail(const MountUser* user, SystemCall request, Errc code);
+  runtime::Task<Result<void>> compare_name(const MountUser* user, Name name);
+  runtime::Task<Result<void>> compare_attributes(const MountUser* user, FilePtr file);
+  runtime::Task<Result<void>> compare_content(const MountUser* user, Open open);
+  runtime::Task<Result<void>> compare_listing(InodeId directory, std::set<std::string> listed);
 
   bool one_in(u64 count) { return random_.between(1, count) == 1; }
   Name any_name();

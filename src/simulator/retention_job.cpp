@@ -5,6 +5,7 @@
 
 namespace claudefs::simulator {
 using namespace std::chrono_literals;
+using runtime::Task;
 namespace {
 
 constexpr u64 kRetainedFiles = 4, kAttacksPerFile = 6;
@@ -21,12 +22,12 @@ RetentionJob::RetentionJob(Cluster& cluster, std::string name, sim::RandomStream
 
 RetentionJob::~RetentionJob() { machine_.crash(); }
 
-runtime::Task<void> RetentionJob::run() {
+Task<void> RetentionJob::run() {
   while (!has_level(cluster_, meta::kRetentionLevel)) co_await machine_.node->executor().sleep(1s);
   outcome_ = co_await work();
 }
 
-auto RetentionJob::mount(std::string volume, bool is_admin) -> Task<client::ClusterMount*> {
+Task<Result<client::ClusterMount*>> RetentionJob::mount(std::string volume, bool is_admin) {
   const auto names = random_.coin() ? client::NameSync::fast : client::NameSync::sync;
   client::ClusterMount::Settings settings = cluster_.mount_settings(is_admin ? "" : volume, names);
   settings.files.volume = std::move(volume);
@@ -36,7 +37,7 @@ auto RetentionJob::mount(std::string volume, bool is_admin) -> Task<client::Clus
   co_return mounts_.back().get();
 }
 
-auto RetentionJob::work() -> Task<void> {
+Task<Result<void>> RetentionJob::work() {
   admin_ = co_await mount("", true);
   const meta::Volume volume = co_await admin_->files().create_volume(name_);
   policy_ = {.enabled = true, .idle_seconds = 2};
@@ -77,7 +78,7 @@ auto RetentionJob::work() -> Task<void> {
   co_return Result<void>();
 }
 
-auto RetentionJob::retain_new_file() -> Task<void> {
+Task<Result<void>> RetentionJob::retain_new_file() {
   client::FileSystem& writer = any_writer();
   Kept file{fmt::format("file{}", ++serial_), directories_[random_.between(0, 2)]};
   const client::NewNode node{.parent = file.directory, .name = file.name, .mode = 0644};
@@ -120,7 +121,7 @@ auto RetentionJob::retain_new_file() -> Task<void> {
   co_return Result<void>();
 }
 
-auto RetentionJob::wait_for_flag(Kept file, bool retained) -> Task<void> {
+Task<Result<void>> RetentionJob::wait_for_flag(Kept file, bool retained) {
   const runtime::Instant give_up = machine_.node->now() + 30min;
   while (meta::is_retained(co_await writers_[0]->lookup(file.directory, file.name)) != retained) {
     if (machine_.node->now() > give_up) co_return fail(Errc::timed_out, "a period does not begin or end");
@@ -130,7 +131,7 @@ auto RetentionJob::wait_for_flag(Kept file, bool retained) -> Task<void> {
 }
 
 // Succeeds only if the change was accepted.
-auto RetentionJob::attack(Kept file) -> Task<void> {
+Task<Result<void>> RetentionJob::attack(Kept file) {
   const u64 choice = random_.between(0, 12);
   if (choice < 5) co_return co_await attack_content(file, choice).result();
   if (choice < 9) co_return co_await attack_name(file, choice - 5).result();
@@ -143,7 +144,7 @@ auto RetentionJob::attack(Kept file) -> Task<void> {
   co_return Result<void>();
 }
 
-auto RetentionJob::attack_content(Kept file, u64 choice) -> Task<void> {
+Task<Result<void>> RetentionJob::attack_content(Kept file, u64 choice) {
   client::FileSystem& writer = any_writer();
   if (choice == 0) {
     const client::OpenFlags flags{.write = true, .truncate = random_.coin()};
@@ -163,7 +164,7 @@ auto RetentionJob::attack_content(Kept file, u64 choice) -> Task<void> {
   co_return Result<void>();
 }
 
-auto RetentionJob::attack_name(Kept file, u64 choice) -> Task<void> {
+Task<Result<void>> RetentionJob::attack_name(Kept file, u64 choice) {
   client::FileSystem& writer = any_writer();
   const client::NewNode other{
       .parent = directories_[random_.between(0, 2)], .name = fmt::format("other{}", ++serial_), .mode = 0644};
@@ -180,7 +181,7 @@ auto RetentionJob::attack_name(Kept file, u64 choice) -> Task<void> {
   co_return co_await writer.rename(over).result();
 }
 
-auto RetentionJob::verify(Kept file) -> Task<void> {
+Task<Result<void>> RetentionJob::verify(Kept file) {
   const Result<std::string> state = co_await state_of(file).result();
   if (!state && state.error().code != Errc::not_found && state.error().code != Errc::stale)
     co_return fail(state.error());
@@ -189,7 +190,7 @@ auto RetentionJob::verify(Kept file) -> Task<void> {
   co_return Result<void>();
 }
 
-auto RetentionJob::state_of(Kept file) -> Task<std::string> {
+Task<Result<std::string>> RetentionJob::state_of(Kept file) {
   client::FileSystem& reader = any_writer();
   const client::Inode inode = co_await reader.lookup(file.directory, file.name);
   const client::HandleId handle = (co_await reader.open(inode.id, client::OpenFlags())).handle;

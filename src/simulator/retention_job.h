@@ -20,8 +20,6 @@ class RetentionJob {
   const std::optional<Result<void>>& outcome() const { return outcome_; }
 
  private:
-  template <class T>
-  using Task = runtime::Task<Result<T>>;
   struct Kept {
     std::string name;
     InodeId directory{}, inode{};
@@ -29,15 +27,15 @@ class RetentionJob {
     runtime::Instant safe_until;  // its period cannot have ended before
   };
   runtime::Task<void> run();
-  Task<void> work();
-  Task<client::ClusterMount*> mount(std::string volume, bool is_admin);
-  Task<void> retain_new_file();
-  Task<void> wait_for_flag(Kept file, bool retained);
-  Task<void> attack(Kept file);
-  Task<void> attack_content(Kept file, u64 choice);
-  Task<void> attack_name(Kept file, u64 choice);
-  Task<void> verify(Kept file);
-  Task<std::string> state_of(Kept file);
+  runtime::Task<Result<void>> work();
+  runtime::Task<Result<client::ClusterMount*>> mount(std::string volume, bool is_admin);
+  runtime::Task<Result<void>> retain_new_file();
+  runtime::Task<Result<void>> wait_for_flag(Kept file, bool retained);
+  runtime::Task<Result<void>> attack(Kept file);
+  runtime::Task<Result<void>> attack_content(Kept file, u64 choice);
+  runtime::Task<Result<void>> attack_name(Kept file, u64 choice);
+  runtime::Task<Result<void>> verify(Kept file);
+  runtime::Task<Result<std::string>> state_of(Kept file);
   client::FileSystem& any_writer() { return *writers_[random_.between(0, 1)]; }
 
   Cluster& cluster_;

@@ -5,6 +5,7 @@
 
 namespace claudefs::simulator {
 using namespace std::chrono_literals;
+using runtime::Task;
 namespace {
 
 constexpr u64 kSharingPrograms = 3, kSharingBursts = 4, kTurnsInBurst = 40, kTickets = 16;
@@ -26,7 +27,7 @@ SharedDirectoryJob::~SharedDirectoryJob() {
   for (Program& program : programs_) program.machine.crash();
 }
 
-runtime::Task<void> SharedDirectoryJob::run(Program* self) {
+Task<void> SharedDirectoryJob::run(Program* self) {
   runtime::Executor& executor = self->machine.node->executor();
   const bool is_gateway = self == &programs_.back();
   const auto names = self->random.chance(800'000) ? client::NameSync::fast : client::NameSync::sync;
@@ -65,11 +66,11 @@ runtime::Task<void> SharedDirectoryJob::run(Program* self) {
   ++ended_;
 }
 
-runtime::Task<void> SharedDirectoryJob::barrier(Program* self, u64* arrivals, u64 burst) {
+Task<void> SharedDirectoryJob::barrier(Program* self, u64* arrivals, u64 burst) {
   for (++*arrivals; *arrivals < burst * kSharingPrograms;) co_await self->machine.node->executor().sleep(2ms);
 }
 
-auto SharedDirectoryJob::compare_times(Program* self, u64 burst) -> Task<void> {
+Task<Result<void>> SharedDirectoryJob::compare_times(Program* self, u64 burst) {
   for (int round = 0; round < 2; ++round) {
     std::vector<Author> everybody;
     for (Program& program : programs_) everybody.push_back({&program, 0});
@@ -105,7 +106,7 @@ bool SharedDirectoryJob::is_contested() {
 }
 
 // Afterwards the program knows whether a shard of the directory has expired its session.
-auto SharedDirectoryJob::confirm_session(Program* self) -> Task<void> {
+Task<Result<void>> SharedDirectoryJob::confirm_session(Program* self) {
   (void)co_await self->files().sync_all().result();  // it also reports earlier losses
   co_await self->files().get_exact_attributes(directory_);
   co_return co_await list(self).result();
@@ -117,7 +118,7 @@ void SharedDirectoryJob::judge_suspicions() {
     if (std::ranges::all_of(suspicion.authors, has_lasted)) complain_(name_ + ": " + suspicion.text);
 }
 
-auto SharedDirectoryJob::turn(Program* self) -> Task<void> {
+Task<Result<void>> SharedDirectoryJob::turn(Program* self) {
   co_await stat(self);
   const u64 choice = self->random.between(0, 99);
   if (choice < 2) co_return co_await list(self).result();
@@ -135,7 +136,7 @@ auto SharedDirectoryJob::turn(Program* self) -> Task<void> {
   co_return Result<void>();
 }
 
-auto SharedDirectoryJob::stat(Program* self) -> Task<void> {
+Task<Result<void>> SharedDirectoryJob::stat(Program* self) {
   const u64 session = self->session();
   const client::Inode now = co_await self->files().get_attributes(directory_);
   const std::optional<client::Inode> before = std::exchange(self->shown, now);
@@ -156,7 +157,7 @@ void SharedDirectoryJob::judge(const std::string& name, bool is_seen, u64 began)
          fmt::format("{} is {}", name, is_seen ? "seen after its unlink" : "missing after its create")});
 }
 
-auto SharedDirectoryJob::look_up(Program* self, std::string name) -> Task<bool> {
+Task<Result<bool>> SharedDirectoryJob::look_up(Program* self, std::string name) {
   const u64 began = ++clock_;
   const Result<client::Inode> found = co_await self->files().lookup(directory_, name).result();
   if (!found && found.error().code != Errc::not_found) co_return fail(found.error());
@@ -164,7 +165,7 @@ auto SharedDirectoryJob::look_up(Program* self, std::string name) -> Task<bool> 
   co_return found.has_value();
 }
 
-auto SharedDirectoryJob::create(Program* self, std::string name) -> Task<void> {
+Task<Result<void>> SharedDirectoryJob::create(Program* self, std::string name) {
   client::FileSystem& files = self->files();
   if (self->random.chance(800'000)) co_await look_up(self, name);
   const client::NewNode node{.parent = directory_, .name = name, .mode = 0644};
@@ -175,7 +176,7 @@ auto SharedDirectoryJob::create(Program* self, std::string name) -> Task<void> {
   co_return co_await files.release(file.handle).result();
 }
 
-auto SharedDirectoryJob::remove(Program* self) -> Task<void> {
+Task<Result<void>> SharedDirectoryJob::remove(Program* self) {
   const std::string name = std::move(self->own.front());
   self->own.pop_front();
   co_await look_up(self, name);
@@ -188,7 +189,7 @@ auto SharedDirectoryJob::remove(Program* self) -> Task<void> {
 }
 
 // A replay would put a lost claim into a recovery directory.
-auto SharedDirectoryJob::claim(Program* self) -> Task<void> {
+Task<Result<void>> SharedDirectoryJob::claim(Program* self) {
   if (self->files().options().replay) co_return Result<void>();
   const u64 number = claims_ - self->random.between(0, claims_ == 0 ? 0 : 1);
   const bool by_unlink = number % 2 == 1 && number / 2 < kTickets;
@@ -213,7 +214,7 @@ auto SharedDirectoryJob::claim(Program* self) -> Task<void> {
   co_return Result<void>();
 }
 
-auto SharedDirectoryJob::list(Program* self) -> Task<void> {
+Task<Result<void>> SharedDirectoryJob::list(Program* self) {
   client::FileSystem& files = self->files();
   const u64 began = ++clock_;
   const std::map<std::string, bool> promised = promised_;

@@ -25,8 +25,6 @@ class SharedDirectoryJob {
   u64 contested_claims() const { return contested_claims_; }
 
  private:
-  template <class T>
-  using Task = runtime::Task<Result<T>>;
   struct Program {
     explicit Program(sim::RandomStream stream) : random{stream} {}
     sim::RandomStream random;
@@ -58,20 +56,20 @@ class SharedDirectoryJob {
   };
 
   runtime::Task<void> run(Program* self);
-  Task<void> turn(Program* self);
-  Task<void> stat(Program* self);
-  Task<bool> look_up(Program* self, std::string name);
-  Task<void> create(Program* self, std::string name);
-  Task<void> remove(Program* self);
-  Task<void> claim(Program* self);
+  runtime::Task<Result<void>> turn(Program* self);
+  runtime::Task<Result<void>> stat(Program* self);
+  runtime::Task<Result<bool>> look_up(Program* self, std::string name);
+  runtime::Task<Result<void>> create(Program* self, std::string name);
+  runtime::Task<Result<void>> remove(Program* self);
+  runtime::Task<Result<void>> claim(Program* self);
   runtime::Task<void> barrier(Program* self, u64* arrivals, u64 burst);
-  Task<void> compare_times(Program* self, u64 burst);
+  runtime::Task<Result<void>> compare_times(Program* self, u64 burst);
   void note_change(Program* self, runtime::Instant began);
   Term term();
   bool is_contested();
-  Task<void> list(Program* self);
+  runtime::Task<Result<void>> list(Program* self);
   void judge(const std::string& name, bool is_seen, u64 began);
-  Task<void> confirm_session(Program* self);
+  runtime::Task<Result<void>> confirm_session(Program* self);
   void judge_suspicions();
 
   Cluster& cluster_;

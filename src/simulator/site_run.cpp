@@ -52,7 +52,7 @@ class SiteRun {
 
  private:
   static constexpr u32 kRefusedUser = 4711;
-  using Program = SiteUser::Task<void> (SiteUser::*)();
+  using Program = runtime::Task<Result<void>> (SiteUser::*)();
 
   std::vector<ClusterOptions> draw_clusters(u64 seed) {
     std::vector<ClusterOptions> all(seed % 4 == 1 ? 3 : 2);

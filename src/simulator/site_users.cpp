@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 namespace claudefs::simulator {
+using runtime::Task;
 namespace {
 
 using namespace std::chrono_literals;
@@ -13,26 +14,26 @@ constexpr u64 kFarEnd = 9 * site::kWindowBytes;  // fetched after the first wind
 constexpr std::array<std::pair<const char*, u64>, 4> kSteps{
     {{"step0", 0}, {"steps/step1", 0}, {"steps/step2", 20'000}, {"step3", 0}}};
 
-SiteUser::Task<client::NewNode> node_at(client::FileSystem* files, std::string path) {
+Task<Result<client::NewNode>> node_at(client::FileSystem* files, std::string path) {
   path.insert(0, "/");
   const client::Inode parent = co_await files->resolve(path.substr(0, path.rfind('/')));
   co_return client::NewNode{.parent = parent.id, .name = path.substr(path.rfind('/') + 1), .mode = 0755};
 }
 
-SiteUser::Task<client::Opened> open_node(client::FileSystem* files, client::NewNode node) {
+Task<Result<client::Opened>> open_node(client::FileSystem* files, client::NewNode node) {
   const Result<client::Inode> found = co_await files->lookup(node.parent, node.name).result();
   const client::OpenFlags flags{true, true};
   auto step = found ? files->open(found->id, flags) : files->create_file(node, flags);
   co_return co_await std::move(step).result();
 }
 
-SiteUser::Task<std::string> read_text(client::FileSystem* files, client::HandleId handle, u64 offset,
-                                      u64 length) {
+Task<Result<std::string>> read_text(client::FileSystem* files, client::HandleId handle, u64 offset,
+                                    u64 length) {
   co_return std::string(Buffer::join((co_await files->read(handle, offset, length)).pieces).text());
 }
 
 // A change that was under way at the open may still take effect, as may one while the session is lost.
-SiteUser::Task<void> write_and_hold(SiteUser* user, client::Opened file) {
+Task<Result<void>> write_and_hold(SiteUser* user, client::Opened file) {
   client::FileSystem& files = user->site.files();
   runtime::Executor& executor = user->site.user.node->executor();
   const u64 faults = user->ledger.node_faults;
@@ -51,15 +52,14 @@ SiteUser::Task<void> write_and_hold(SiteUser* user, client::Opened file) {
 
 }  // namespace
 
-SiteUser::Task<void> write_file(client::FileSystem* files, std::string path, u64 offset,
-                                std::string content) {
+Task<Result<void>> write_file(client::FileSystem* files, std::string path, u64 offset, std::string content) {
   const client::HandleId handle = (co_await open_node(files, co_await node_at(files, path))).handle;
   co_await files->write(handle, offset, Buffer::adopt(std::move(content)));
   co_await files->fsync(handle);
   co_return co_await files->release(handle).result();
 }
 
-SiteUser::Task<void> SiteUser::change_anything() {
+Task<Result<void>> SiteUser::change_anything() {
   client::FileSystem& files = site.files();
   // Only names: the files of the other programs are large.
   tree = {{"", {client::FileType::directory}}};
@@ -77,7 +77,7 @@ SiteUser::Task<void> SiteUser::change_anything() {
   co_return Result<void>();
 }
 
-SiteUser::Task<void> SiteUser::keep_ledger() {
+Task<Result<void>> SiteUser::keep_ledger() {
   client::FileSystem& files = site.files();
   const auto pick = [&](std::initializer_list<const char*> all) {
     return std::string(all.begin()[random.between(0, all.size() - 1)]);
@@ -119,7 +119,7 @@ SiteUser::Task<void> SiteUser::keep_ledger() {
   co_return Result<void>();
 }
 
-SiteUser::Task<void> SiteUser::keep_open() {
+Task<Result<void>> SiteUser::keep_open() {
   client::FileSystem& files = site.files();
   if (index != 0) {
     if (random.coin()) co_return co_await files.unlink(meta::kRootInode, "held", client::Caller()).result();
@@ -131,7 +131,7 @@ SiteUser::Task<void> SiteUser::keep_open() {
   co_return done;
 }
 
-SiteUser::Task<void> SiteUser::advance_steps() {
+Task<Result<void>> SiteUser::advance_steps() {
   client::FileSystem& files = site.files();
   client::NewNode directory = co_await node_at(&files, "steps");
   directory.type = client::FileType::directory;
@@ -147,7 +147,7 @@ SiteUser::Task<void> SiteUser::advance_steps() {
   co_return Result<void>();
 }
 
-SiteUser::Task<void> SiteUser::read_steps() {
+Task<Result<void>> SiteUser::read_steps() {
   client::FileSystem& files = site.files();
   for (const site::PairStatus& pair : co_await site.admin->status()) {
     if (pair.peer != ledger.step_writer || pair.recovery.snapshot.empty()) continue;
@@ -176,7 +176,7 @@ SiteUser::Task<void> SiteUser::read_steps() {
   co_return Result<void>();
 }
 
-SiteUser::Task<void> SiteUser::publish() {
+Task<Result<void>> SiteUser::publish() {
   client::FileSystem& files = site.files();
   co_await write_file(&files, "temporary", 0, std::string(random.coin() ? 100 : 30'000, 'x'));
   co_await files.rename(client::RenameRequest(meta::kRootInode, "temporary", meta::kRootInode, "replaced"));
@@ -189,7 +189,7 @@ SiteUser::Task<void> SiteUser::publish() {
   co_return Result<void>();
 }
 
-SiteUser::Task<void> SiteUser::watch() {
+Task<Result<void>> SiteUser::watch() {
   client::FileSystem& files = site.files();
   for (int i = 0; i < 200; ++i) {
     const Result<client::Inode> replaced = co_await files.lookup(meta::kRootInode, "replaced").result();

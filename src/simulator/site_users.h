@@ -6,8 +6,6 @@
 namespace claudefs::simulator {
 
 struct SiteUser {
-  template <class T>
-  using Task = runtime::Task<Result<T>>;
   struct Ledger {
     std::set<std::string> written;
     std::string deleted;
@@ -17,13 +15,15 @@ struct SiteUser {
     std::string step_writer;  // a site's name
   };
 
-  Task<void> change_anything();
-  Task<void> keep_ledger();    // appends unique lines to shared files, and moves and deletes them
-  Task<void> publish();        // replaces one file by rename, and rewrites both ends of another
-  Task<void> watch();          // reads these two
-  Task<void> keep_open();      // holds a file open for writing, which the other sites delete and replace
-  Task<void> advance_steps();  // writes the next number to some files, one after the other
-  Task<void> read_steps();     // in the recovery points of the site that writes them
+  runtime::Task<Result<void>> change_anything();
+  // Appends unique lines to shared files, and moves and deletes them.
+  runtime::Task<Result<void>> keep_ledger();
+  runtime::Task<Result<void>> publish();  // replaces one file by rename, and rewrites both ends of another
+  runtime::Task<Result<void>> watch();    // reads these two
+  // Holds a file open for writing, which the other sites delete and replace.
+  runtime::Task<Result<void>> keep_open();
+  runtime::Task<Result<void>> advance_steps();  // writes the next number to some files, one after the other
+  runtime::Task<Result<void>> read_steps();     // in the recovery points of the site that writes them
 
   Site& site;
   Ledger& ledger;

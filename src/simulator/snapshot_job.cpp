@@ -6,12 +6,13 @@
 
 namespace claudefs::simulator {
 using namespace std::chrono_literals;
+using runtime::Task;
 namespace {
 
 constexpr u64 kSnapshotTurns = 12;
 constexpr u64 kCounters = 4;
 
-runtime::Task<Result<void>> then_set(runtime::Task<Result<void>> work, bool* flag) {
+Task<Result<void>> then_set(Task<Result<void>> work, bool* flag) {
   const Result<void> done = co_await std::move(work).result();
   *flag = true;
   co_return done;
@@ -31,7 +32,7 @@ SnapshotJob::SnapshotJob(Cluster& cluster, std::string name, sim::RandomStream r
 
 SnapshotJob::~SnapshotJob() { machine_.crash(); }
 
-runtime::Task<void> SnapshotJob::run() {
+Task<void> SnapshotJob::run() {
   while (!has_level(cluster_, meta::kSnapshotLevel)) co_await machine_.node->executor().sleep(1s);
   outcome_ = co_await work();
   // No fault excuses these.
@@ -40,7 +41,7 @@ runtime::Task<void> SnapshotJob::run() {
     complain_("an operation on snapshots fails: " + outcome_->error().to_string());
 }
 
-auto SnapshotJob::mount(std::string volume, bool is_admin) -> Task<client::ClusterMount*> {
+Task<Result<client::ClusterMount*>> SnapshotJob::mount(std::string volume, bool is_admin) {
   const auto names = random_.coin() ? client::NameSync::fast : client::NameSync::sync;
   client::ClusterMount::Settings settings = cluster_.mount_settings(is_admin ? "" : volume, names);
   settings.files.volume = std::move(volume);
@@ -50,7 +51,7 @@ auto SnapshotJob::mount(std::string volume, bool is_admin) -> Task<client::Clust
   co_return mounts_.back().get();
 }
 
-auto SnapshotJob::work() -> Task<void> {
+Task<Result<void>> SnapshotJob::work() {
   meta::PolicyChange policy;
   policy.dedupe = random_.coin() ? meta::Dedupe::volume : meta::Dedupe::cluster;
   client::ClusterMount* const unbound = co_await mount("", true);
@@ -103,7 +104,7 @@ void SnapshotJob::expect_equal(const FileTree& expected, const FileTree& found, 
 }
 
 // The flush makes a client notice that it was fenced with buffered writes.
-auto SnapshotJob::sessions_lost() -> Task<u64> {
+Task<Result<u64>> SnapshotJob::sessions_lost() {
   u64 lost = 0;
   for (client::FileSystem* writer : writers_) {
     co_await writer->sync_all();
@@ -112,18 +113,18 @@ auto SnapshotJob::sessions_lost() -> Task<u64> {
   co_return lost;
 }
 
-auto SnapshotJob::read_snapshot(std::string snapshot) -> Task<FileTree> {
+Task<Result<FileTree>> SnapshotJob::read_snapshot(std::string snapshot) {
   client::FileSystem& files = any_writer();
   co_return co_await read_tree(&files, (co_await files.resolve(".snapshots/" + snapshot)).id);
 }
 
-auto SnapshotJob::verify(std::string snapshot) -> Task<void> {
+Task<Result<void>> SnapshotJob::verify(std::string snapshot) {
   expect_equal(snapshots_.at(snapshot), co_await read_snapshot(snapshot),
                "snapshot " + snapshot + " has changed");
   co_return Result<void>();
 }
 
-auto SnapshotJob::take() -> Task<void> {
+Task<Result<void>> SnapshotJob::take() {
   client::FileSystem& files = any_writer();
   const u64 lost = co_await sessions_lost();
   const FileTree before = co_await read_tree(&files, files.volume().root);
@@ -137,7 +138,7 @@ auto SnapshotJob::take() -> Task<void> {
 }
 
 // Step n writes n to counter n % kCounters, and may move a token there. The writers take turns.
-auto SnapshotJob::count_up(std::string directory, u64* done, const bool* stop) -> Task<void> {
+Task<Result<void>> SnapshotJob::count_up(std::string directory, u64* done, const bool* stop) {
   std::array<InodeId, kCounters> places{};
   std::array<client::HandleId, kCounters> counters{};
   for (u64 i = 0; i < kCounters; ++i) {
@@ -165,8 +166,8 @@ auto SnapshotJob::count_up(std::string directory, u64* done, const bool* stop) -
   co_return Result<void>();
 }
 
-auto SnapshotJob::take_while_counting(std::string name, const u64* done, u64* before, bool* stop)
-    -> Task<void> {
+Task<Result<void>> SnapshotJob::take_while_counting(std::string name, const u64* done, u64* before,
+                                                    bool* stop) {
   for (runtime::Duration pause = 1ms; *done < kCounters && !*stop;
        pause = std::min<runtime::Duration>(pause * 5 / 4, 1s))
     co_await machine_.node->executor().sleep(pause);
@@ -176,12 +177,12 @@ auto SnapshotJob::take_while_counting(std::string name, const u64* done, u64* be
   co_return taken ? Result<void>() : fail(taken.error());
 }
 
-auto SnapshotJob::take_under_load() -> Task<void> {
+Task<Result<void>> SnapshotJob::take_under_load() {
   const u64 lost = co_await sessions_lost();
   const std::string name = fmt::format("s{}", ++serial_);
   u64 done = 0, before = 0;
   bool stop = false;
-  std::vector<Task<void>> both;
+  std::vector<Task<Result<void>>> both;
   both.push_back(then_set(count_up(name, &done, &stop), &stop));
   both.push_back(take_while_counting(name, &done, &before, &stop));
   for (auto& result : co_await runtime::join_all(machine_.node->executor(), std::move(both)))
@@ -201,7 +202,7 @@ auto SnapshotJob::take_under_load() -> Task<void> {
   co_return Result<void>();
 }
 
-auto SnapshotJob::clone(std::string snapshot) -> Task<void> {
+Task<Result<void>> SnapshotJob::clone(std::string snapshot) {
   const FileTree source = co_await read_tree(writers_[0], writers_[0]->volume().root);
   const meta::Volume volume = co_await admin_->clone(snapshot, fmt::format("{}.{}", name_, ++serial_));
   client::ClusterMount* const mounted = co_await mount(volume.name, false);
@@ -231,7 +232,7 @@ auto SnapshotJob::clone(std::string snapshot) -> Task<void> {
   co_return Result<void>();
 }
 
-auto SnapshotJob::restore(std::string snapshot) -> Task<void> {
+Task<Result<void>> SnapshotJob::restore(std::string snapshot) {
   client::FileSystem& files = any_writer();
   const FileTree before = co_await read_tree(&files, files.volume().root);
   const client::SnapshotRestored report = co_await admin_->restore(snapshot, "");
@@ -243,7 +244,7 @@ auto SnapshotJob::restore(std::string snapshot) -> Task<void> {
 }
 
 // Turns the one tree into the other with only what the diff says.
-auto SnapshotJob::diff(std::string from, std::string to) -> Task<void> {
+Task<Result<void>> SnapshotJob::diff(std::string from, std::string to) {
   using Kind = client::SnapshotChange::Kind;
   const std::vector<client::SnapshotChange> changes = co_await admin_->diff(from, to);
   FileTree patched, target = snapshots_.at(to);
@@ -270,12 +271,12 @@ auto SnapshotJob::diff(std::string from, std::string to) -> Task<void> {
   co_return Result<void>();
 }
 
-auto SnapshotJob::start_feed() -> Task<void> {
+Task<Result<void>> SnapshotJob::start_feed() {
   return feed_.emplace(admin_->env, admin_->router, admin_->files.volume())
       .set_retention(meta::kMaxFeedSeconds);
 }
 
-auto SnapshotJob::replay_feed(std::string one, std::string other) -> Task<void> {
+Task<Result<void>> SnapshotJob::replay_feed(std::string one, std::string other) {
   FeedPoint from{(co_await admin_->find(one)).feed_position, snapshots_.at(one)};
   FeedPoint to{(co_await admin_->find(other)).feed_position, snapshots_.at(other)};
   if (to.position < from.position) std::swap(from, to);
@@ -286,7 +287,7 @@ auto SnapshotJob::replay_feed(std::string one, std::string other) -> Task<void> 
 }
 
 // A reader of expired changes gets all of them, or is told.
-auto SnapshotJob::end_feed() -> Task<void> {
+Task<Result<void>> SnapshotJob::end_feed() {
   co_await feed_->set_retention(1);
   co_await machine_.node->executor().sleep(random_.between_times(0s, 10s));
   const std::string one = any_snapshot(), other = any_snapshot();
@@ -295,7 +296,7 @@ auto SnapshotJob::end_feed() -> Task<void> {
   co_return co_await feed_->set_retention(0).result();
 }
 
-auto SnapshotJob::remove(std::string snapshot) -> Task<void> {
+Task<Result<void>> SnapshotJob::remove(std::string snapshot) {
   snapshots_.erase(snapshot);
   co_return co_await admin_->remove(std::vector(1, (co_await admin_->find(snapshot)).ref.id)).result();
 }

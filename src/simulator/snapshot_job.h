@@ -23,25 +23,23 @@ class SnapshotJob {
   const std::optional<Result<void>>& outcome() const { return outcome_; }
 
  private:
-  template <class T>
-  using Task = runtime::Task<Result<T>>;
   runtime::Task<void> run();
-  Task<void> work();
-  Task<client::ClusterMount*> mount(std::string volume, bool is_admin);
-  Task<void> take();
-  Task<void> take_under_load();
-  Task<void> count_up(std::string directory, u64* done, const bool* stop);
-  Task<void> take_while_counting(std::string name, const u64* done, u64* before, bool* stop);
-  Task<void> clone(std::string snapshot);
-  Task<void> restore(std::string snapshot);
-  Task<void> diff(std::string from, std::string to);
-  Task<void> start_feed();
-  Task<void> replay_feed(std::string one, std::string other);
-  Task<void> end_feed();
-  Task<void> remove(std::string snapshot);
-  Task<void> verify(std::string snapshot);
-  Task<FileTree> read_snapshot(std::string snapshot);
-  Task<u64> sessions_lost();
+  runtime::Task<Result<void>> work();
+  runtime::Task<Result<client::ClusterMount*>> mount(std::string volume, bool is_admin);
+  runtime::Task<Result<void>> take();
+  runtime::Task<Result<void>> take_under_load();
+  runtime::Task<Result<void>> count_up(std::string directory, u64* done, const bool* stop);
+  runtime::Task<Result<void>> take_while_counting(std::string name, const u64* done, u64* before, bool* stop);
+  runtime::Task<Result<void>> clone(std::string snapshot);
+  runtime::Task<Result<void>> restore(std::string snapshot);
+  runtime::Task<Result<void>> diff(std::string from, std::string to);
+  runtime::Task<Result<void>> start_feed();
+  runtime::Task<Result<void>> replay_feed(std::string one, std::string other);
+  runtime::Task<Result<void>> end_feed();
+  runtime::Task<Result<void>> remove(std::string snapshot);
+  runtime::Task<Result<void>> verify(std::string snapshot);
+  runtime::Task<Result<FileTree>> read_snapshot(std::string snapshot);
+  runtime::Task<Result<u64>> sessions_lost();
   void expect_equal(const FileTree& expected, const FileTree& found, const std::string& what);
   std::string any_snapshot();
   client::FileSystem& any_writer() { return *writers_[random_.between(0, 1)]; }
