@@ -146,7 +146,7 @@ Task<Result<std::vector<meta::Extent>>> CacheAccess::extents(InodeId inode, meta
     end = file->extents.first_unknown(range.offset, end).value_or(end);
     committed = file->extents.in(range.offset, end);
   }
-  if (session != state_.session.id()) co_return fail(Errc::unavailable, "the session has expired");
+  if (!state_.session.is_current(session)) co_return fail(Errc::unavailable, "the session has expired");
   if (state_.files.shows_flushing(*file))
     committed = overlay(committed, inline_extents_of(file->flushing, range.offset, end), range.offset, end);
   co_return overlay(committed, inline_extents_of(file->dirty, range.offset, end), range.offset, end);

@@ -59,7 +59,7 @@ Task<Result<meta::QueuedLockReply>> try_lock(State& state, HandleId handle, Lock
       co_await state.session.command(file->id().shard(), std::move(set), false, checked).result();
   if (tried || tried.error().code == Errc::locked) ++file->locks.answered;
   meta::QueuedLockReply reply = co_await std::move(tried);
-  if (state.session.id() != session && !state.session.replays())
+  if (!state.session.is_current(session) && !state.session.replays())
     co_return fail(Errc::io_error, "the session expired while the lock was taken");
   if (!state.files.handles().contains(handle)) {
     // The program was killed, and its close may have reached the shard before this request.

@@ -192,7 +192,7 @@ Task<Result<ReadResult>> FileSystem::read(HandleId handle, u64 offset, u64 lengt
     const SessionId session = state.session.id();
     Result<ReadResult> got = co_await read_once(state, handle, offset, length).result();
     // Bytes that went with the session would lie over what others have written since.
-    if (got && session != state.session.id() && !CFS_MUTANT(read_outlives_its_session)) continue;
+    if (got && !state.session.is_current(session) && !CFS_MUTANT(read_outlives_its_session)) continue;
     if (got) co_return got;
     const Error error = got.error();
     if (!co_await state.session.may_try_again(began, error)) co_return got;

@@ -159,7 +159,7 @@ std::vector<InodeId> Delegations::drop_all() {
 Task<Result<Buffer>> Delegations::execute(const Operation& op, cluster::RequestId id,
                                           StoreAgain store_again) {
   // What is done under a new session must not be a retry of what the old one was asked for.
-  const auto has_expired = [&] { return id.sequence != 0 && id.session != session_.id(); };
+  const auto has_expired = [&] { return id.sequence != 0 && !session_.is_current(id.session); };
   if (has_expired()) co_return fail(Errc::fenced, "the session has expired");
   if (!conflicts_.empty() || !lost_locks_.empty()) co_await report_conflict(op);
   if (op.is<meta::TakeAllowance>())

@@ -121,7 +121,7 @@ void Delegations::claim_fragments(const Operation& op, meta::Claims& claims) con
 
 Task<Result<Buffer>> Delegations::resend(const Operation& op, cluster::RequestId id) {
   CFS_CHECK(id.sequence != 0);
-  if (id.session != session_.id()) co_return fail(Errc::fenced, "the session has expired");
+  if (!session_.is_current(id.session)) co_return fail(Errc::fenced, "the session has expired");
   const std::optional<meta::Claims> claims = claims_of(op);
   Result<Buffer> reply = co_await send(op, id, claims).result();
   // The answer may be that of the first attempt, and older than steps that came since.
@@ -162,13 +162,13 @@ Task<Result<Buffer>> Delegations::send(const Operation& op, cluster::RequestId i
     entries = (co_await fetch_entries(op).result()).value_or(entries);
   }
   // A commit in its queue slot comes before the steps that wait.
-  if (reply && op.is<meta::CommitWrite>() && claims && id.session == session_.id())
+  if (reply && op.is<meta::CommitWrite>() && claims && session_.is_current(id.session))
     if (const auto file = files_.find(claims->named.front()); file != files_.end()) {
       file->second.data_version += op.attributes_only ? 0 : 1;
       record_basis(file->first);
     }
   if (changes) follow(op, claims, reply, entries);
-  if (reply && op.is<meta::Create>() && id.session == session_.id())
+  if (reply && op.is<meta::Create>() && session_.is_current(id.session))
     if (const auto created = wire::decode<meta::InodeReply>(*reply)) adopt_file(started, created->inode);
   if (reply && !overtaken.empty() && !CFS_MUTANT(client_listing_shows_old_inodes))
     co_return without_attributes(op, *reply, overtaken);

@@ -71,7 +71,7 @@ Task<void> release_lock(ClusterSession* session, FilePtr file, u64 owner, bool f
   all.flock = flock;
   forget_lock_grants(*file, all);
   const SessionId of = session->id();
-  while ((session->id() == of || session->replays()) && !session->common().stopping.is_set()) {
+  while ((session->is_current(of) || session->replays()) && !session->common().stopping.is_set()) {
     meta::SetLock set;
     set.inode = file->id();
     set.unlock = true;

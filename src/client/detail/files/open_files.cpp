@@ -337,7 +337,7 @@ void OpenFiles::note_nlink(InodeId inode, u32 nlink, bool in_trash) {
 }
 
 bool OpenFiles::owns_flushing(const OpenFile& file) const {
-  return file.write_back.session == session_.id() || CFS_MUTANT(client_shows_ended_session);
+  return session_.is_current(file.write_back.session) || CFS_MUTANT(client_shows_ended_session);
 }
 
 void OpenFiles::recount(OpenFile& file) {

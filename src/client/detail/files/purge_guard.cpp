@@ -40,7 +40,7 @@ Task<void> PurgeGuard::report(ShardId shard, std::vector<InodeId> inodes) {
   if (hold.inodes.empty() && hold.released.empty()) co_return;
   // If this fails, tell_all_now_and_then() repeats it long before the shard forgets.
   const Result<meta::Nothing> done = co_await session_.ask(shard, hold).result();
-  if (!done || hold.session != session_.id()) co_return;
+  if (!done || !session_.is_current(hold.session)) co_return;
   const std::set<InodeId> writing(hold.writing->begin(), hold.writing->end());
   for (const InodeId inode : hold.inodes) {
     if (has_writers(inode) && !writing.contains(inode)) continue;  // opened for writing meanwhile

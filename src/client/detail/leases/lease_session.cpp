@@ -87,7 +87,7 @@ Task<void> LeaseSession::keep_alive_at(NodeId node, std::string address) {
   session_.note_round_trip(common_.env.now() - sent);
   session_.note_level(reply->message.level);
   clock_.changed.notify_all();
-  if (session != session_.id()) co_return;
+  if (!session_.is_current(session)) co_return;
   if (routes_.answered(node, reply->message)) leaders_.hurry();
   if (reply->message.nodes_epoch > session_.router().map().nodes_epoch && common_.scope.accepting())
     common_.scope.spawn(learn_nodes(&session_.router()));
@@ -134,7 +134,7 @@ Task<void> LeaseSession::reclaim(ShardId shard, Term term, runtime::Instant sent
   if (is_awaited && inherited_.exist) co_await inherited_.names_expired.wait();
   co_await lock_waiters_.restore_places(shard);  // the leader grants no lock until this reclaim has ended
   // An empty list would end an expired session's leases before its suspension, which a replay relies on.
-  if (session != session_.id()) co_return;
+  if (!session_.is_current(session)) co_return;
   // The list must have every lease that the old leader has granted.
   if (common_.lender != nullptr && !CFS_MUTANT(client_cold_lookup_escapes_reclaim))
     common_.lender->end_lookup_loans(shard);
@@ -162,7 +162,7 @@ Task<void> LeaseSession::reclaim(ShardId shard, Term term, runtime::Instant sent
                .result();
     if (!done || last) break;
   }
-  if (session != session_.id()) co_return;
+  if (!session_.is_current(session)) co_return;
   ShardLeaders::Leader& leader = leaders_.of(shard);
   leader.reclaiming = false;
   if (!done) {

@@ -148,7 +148,7 @@ void LeaseSlices::after_close(InodeId inode) {
 
 runtime::Instant LeaseSlices::end_of_slice(const File& file, const meta::RecallWithMode& recall) const {
   if (file.requests != 0) return file.has_old_lease ? runtime::Instant() : runtime::Instant::never();
-  if (leases_.granted(recall.inode) != LeaseMode::write || recall.session != session_.id()) return {};
+  if (leases_.granted(recall.inode) != LeaseMode::write || !session_.is_current(recall.session)) return {};
   if (file.locked_since) return *file.locked_since + meta::kMaxSlice;
   const FilePtr open = files_.find(recall.inode);
   const bool has_waiters = open != nullptr && !open->locks.local_waiters.empty();

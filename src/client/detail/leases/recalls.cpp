@@ -52,7 +52,7 @@ Task<Result<net::Reply>> Recalls::on_recall(net::Request request) {
   common_.scope.spawn(runtime::set_after(handle_recall_and_catch_up(recall), done));
   co_await done->wait();
   // A replay sees only those locks of others that follow the suspension, so that must end the leases.
-  if (recall.session != session_.id() && session_.replays() && !CFS_MUTANT(replay_returns_old_leases))
+  if (!session_.is_current(recall.session) && session_.replays() && !CFS_MUTANT(replay_returns_old_leases))
     co_return fail(Errc::fenced, "the session has expired, and its leases end with it");
   co_return net::Reply{wire::encode(net::Empty{}), {}};
 }
@@ -67,18 +67,18 @@ Task<void> Recalls::handle_recall_and_catch_up(meta::RecallWithMode recall) {
 }
 
 Task<void> Recalls::handle_recall(meta::Recall recall) {
-  if (recall.session != session_.id()) co_return;
+  if (!session_.is_current(recall.session)) co_return;
   ++leases_.counts().recalls;
   leases_.counts().last_recalled = recall.inode;
   leases_.void_older_grants(recall);
   if (const FilePtr file = files_.find(recall.inode)) {
     co_await return_ranges(file);
-    if (recall.session != session_.id()) co_return;
+    if (!session_.is_current(recall.session)) co_return;
   }
   const LeaseMode left = recall.keep_read ? LeaseMode::read : LeaseMode::none;
   if (recall.by_servers && leases_.granted(recall.inode) == LeaseMode::write) {
     co_await common_.cache->prepare_split(recall.inode);
-    if (recall.session != session_.id()) co_return;
+    if (!session_.is_current(recall.session)) co_return;
   }
   for (;;) {
     if (leases_.granted(recall.inode) <= left) {
@@ -125,7 +125,7 @@ Task<void> Recalls::return_idle(meta::RecallIdle recall, std::shared_ptr<meta::R
   ++leases_.counts().recalls;
   const LeaseMode left = recall.keep_read ? LeaseMode::read : LeaseMode::none;
   for (const InodeId file : recall.files) {
-    if (recall.session != session_.id()) break;
+    if (!session_.is_current(recall.session)) break;
     if (!is_idle(file)) continue;
     const meta::Recall one{recall.session, file, recall.sequence, recall.term, recall.keep_read};
     leases_.void_older_grants(one);
@@ -165,18 +165,18 @@ Task<void> Recalls::give_back(meta::Recall recall, Wanted wanted) {
     co_await common_.cache->revoke(inode,
                                    leases_.knows_names(inode) ? Recalled::held_with_names : Recalled::held);
   }
-  if (leases_.granted(inode) == LeaseMode::none || session != session_.id()) co_return;
+  if (leases_.granted(inode) == LeaseMode::none || !session_.is_current(session)) co_return;
   co_await leases_.end_uses(inode);
   for (;;) {
     const FilePtr file = files_.find(inode);
-    if (file == nullptr || !file->is_buffered() || session != session_.id()) break;
+    if (file == nullptr || !file->is_buffered() || !session_.is_current(session)) break;
     const Result<void> flushed = co_await write_back_.flush(file).result();
     if (!flushed && file->is_buffered()) co_await common_.env.executor().sleep(100ms);
   }
   if (const FilePtr file = files_.find(inode); file != nullptr && !file->locks.local_waiters.empty())
     co_await file->locks.local_waiters.send_to_leader(common_.env.now() + kWaitersSentWithin);
   co_await held_.give_back(inode, wanted);
-  if (session != session_.id()) co_return;
+  if (!session_.is_current(session)) co_return;
   // The next client to change the inode may give it to another owner, whose quota is another one.
   if (const FilePtr file = files_.find(inode)) file->quota.bytes = 0;
   if (recall.keep_read) {

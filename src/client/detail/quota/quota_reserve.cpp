@@ -81,7 +81,7 @@ Task<Result<bool>> QuotaReserve::reserve(FilePtr file, u64 bytes, CommitAll comm
     file->quota.may_be_there |= reply->limited;
     // Either session may hold these bytes, so do not count them. If the new one does, release() gives
     // them back.
-    if (session_.id() != used) continue;
+    if (!session_.is_current(used)) continue;
     if (!reply->limited && as_of == leaders_.limited_at(shard)) {
       allowances_.note_any_bytes(shard, payers);
       file->quota.charged_as_of = as_of;

@@ -52,7 +52,7 @@ Task<Result<meta::InodeReply>> Reader::fetch_changes(FilePtr file) {
   get.since = file->extents.version();
   const meta::FileChangesReply reply = co_await session_.ask(file->id().shard(), get);
   session_.server_clock().saw(reply.inode.changed);
-  if (reply.changes && file->extents.version() == get.since && session == session_.id()) {
+  if (reply.changes && file->extents.version() == get.since && session_.is_current(session)) {
     file->extents.advance(reply.inode.data_version, *reply.changes);
     (void)files_.present(reply.inode);
   }

@@ -184,7 +184,7 @@ Task<Result<void>> Replayer::replay_all() {
   ReplayLog& log = run_->log;
   const SessionId first_session = session_.id();
   for (std::size_t max = kReplayBatchMax;;) {
-    if (run_->is_inherited && !session_.replays() && session_.id() != first_session)
+    if (run_->is_inherited && !session_.replays() && !session_.is_current(first_session))
       co_return fail(lost_with_session());
     while (run_->resumed < run_->expired.size()) co_await resume(&run_->expired[run_->resumed++]);
     run_->has_log = true;
@@ -288,7 +288,7 @@ Task<Result<void>> Replayer::send_batch(std::size_t* count) {
   for (std::size_t i = 0; i < *count; ++i)
     storing.push_back(with_stored_content(&session_, run_->log.changes()[i]));
   auto steps = co_await runtime::join_all(common_.env.executor(), std::move(storing));
-  if (session_.id() != resumed) co_return fail(Errc::fenced);
+  if (!session_.is_current(resumed)) co_return fail(Errc::fenced);
   if (const PendingChange& front = run_->log.changes().front(); goes_alone(front)) {
     meta::Step step = co_await std::move(steps.front());
     if (run_->log.writes_records(front)) {

@@ -41,7 +41,7 @@ Task<void> ClusterSession::detach(ShardId shard) {
   for (;;) {
     const auto reply =
         co_await call(shard, meta::DetachSession::kKind, id, wire::encode(meta::DetachSession())).result();
-    if (id_ != id.session) co_return;
+    if (!is_current(id.session)) co_return;
     if (reply) verdict = reply->code;
     if (verdict == Errc::ok || verdict == Errc::not_empty || verdict == Errc::fenced) break;
     if (co_await common_.stopping.wait_until(common_.env.now() + kDetachRetry)) co_return;

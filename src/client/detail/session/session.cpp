@@ -64,7 +64,7 @@ Task<Result<Buffer>> ClusterSession::ask_again(const Operation& op, cluster::Req
     if (reply) co_return reply;
     why = reply.error();
     // The earlier attempt may have been applied, so the caller must not send it under the next session.
-    if (why.code == Errc::fenced && id.session != id_) why = lost_with_session();
+    if (why.code == Errc::fenced && !is_current(id.session)) why = lost_with_session();
   }
   co_return fail(std::move(why));
 }
@@ -96,7 +96,7 @@ Task<Result<void>> ClusterSession::attach(ShardId shard) {
   const cluster::RequestId id{session, 0, 0};
   const cluster::ShardReply reply = co_await call(shard, attach.kKind, id, wire::encode(attach));
   if (reply.code != Errc::ok) co_return fail(reply.code, reply.text);
-  if (id_ != session) co_return fail(Errc::fenced, "the session expired meanwhile");
+  if (!is_current(session)) co_return fail(Errc::fenced, "the session expired meanwhile");
   if (const auto told = wire::decode<meta::AttachReply>(reply.body))
     for (const meta::SnapshotRef snapshot : told->write_through) write_through_.begin(snapshot);
   leaders_.of(shard).attached = true;
@@ -121,10 +121,10 @@ Task<Result<Buffer>> ClusterSession::send(ShardId shard, u16 kind, cluster::Requ
   const u64 started = leases_.begin_request();
   Result<cluster::ShardReply> reply = co_await call(shard, kind, id, std::move(body)).result();
   static const cluster::LeaseGrants kNone;
-  leases_.end_request(started, reply && id.session == id_ ? reply->grants : kNone);
+  leases_.end_request(started, reply && is_current(id.session) ? reply->grants : kNone);
   if (!reply) co_return fail(std::move(reply.error()));
-  if (reads_files && id.session != id_ && replays()) co_return fail(expired_error());
-  if (id.session == id_ && !reply->grants.leases.empty()) leaders_.has_granted(shard);
+  if (reads_files && !is_current(id.session) && replays()) co_return fail(expired_error());
+  if (is_current(id.session) && !reply->grants.leases.empty()) leaders_.has_granted(shard);
   if (reply->code == Errc::stale && reply->text == meta::kVolumeDeletedText) {
     end_volume();  // the next keep-alive would tell it too late for this caller
     co_return fail(volume_gone(volume_.name));
@@ -136,7 +136,7 @@ Task<Result<Buffer>> ClusterSession::send(ShardId shard, u16 kind, cluster::Requ
 // Where the session is fenced, others may have changed what its steps rely on.
 Task<bool> ClusterSession::lives_everywhere(SessionId session) {
   for (const ShardId shard : leaders_.attached())
-    if (id_ != session || !co_await attach(shard).result()) co_return false;
+    if (!is_current(session) || !co_await attach(shard).result()) co_return false;
   co_return true;
 }
 
@@ -153,11 +153,11 @@ Task<Result<void>> ClusterSession::apply_steps(ShardId shard, meta::ApplySteps b
 Task<Result<void>> ClusterSession::send_batch(ShardId shard, cluster::RequestId id, meta::ApplySteps batch) {
   const SessionId used = id.session;
   const Buffer body = wire::encode(batch);
-  while (id_ == used && !volume_deleted_) {
+  while (is_current(used) && !volume_deleted_) {
     const Result<Buffer> reply = co_await send_to_servers(shard, meta::ApplySteps::kKind, id, body).result();
     if (reply) co_return Result<void>();
     if (reply.error().code == Errc::conflict) co_return fail(reply.error());
-    if (id_ == used && !is_retryable(reply.error().code) && !refusal_) {
+    if (is_current(used) && !is_retryable(reply.error().code) && !refusal_) {
       // The session has expired. Or the shard refuses what was answered already; then nothing that is known
       // here can be trusted, and a new session begins without it.
       bool is_refused = reply.error().code != Errc::fenced && !volume_deleted_;
@@ -170,7 +170,7 @@ Task<Result<void>> ClusterSession::send_batch(ShardId shard, cluster::RequestId 
         CFS_PROBE(client_steps_refused, "a bug: a shard refuses what a client has answered");
     }
     if (common_.stopping.is_set()) break;
-    if (id_ == used) co_await common_.env.executor().sleep(runtime::Duration(100'000'000));
+    if (is_current(used)) co_await common_.env.executor().sleep(runtime::Duration(100'000'000));
   }
   co_return fail(lost_with_session());
 }
@@ -227,7 +227,7 @@ Task<Result<void>> ClusterSession::open() {
 
 Task<Result<void>> ClusterSession::renew(SessionId expired) {
   auto lock = co_await renewal_.lock();
-  if (id_ != expired) co_return Result<void>();  // another task has renewed it
+  if (!is_current(expired)) co_return Result<void>();  // another task has renewed it
   // Nobody would end the new session, and other clients would have to wait until it expires.
   if (common_.stopping.is_set())
     co_return fail(Errc::fenced, "the session has expired, and the mount is ending");

@@ -163,6 +163,8 @@ class ClusterSession {
 
   const Common& common() const { return common_; }
   SessionId id() const { return id_; }
+  // Any co_await may replace the session. Check this before relying on what `session` was granted.
+  bool is_current(SessionId session) const { return session == id_; }
   const codec::DomainKey& domain_key() const { return key_; }
   u64 last_request() const { return sequence_.last(); }
   const meta::MountedVolume& volume() const { return volume_; }  // id 0 before the first session
@@ -281,7 +283,7 @@ Task<Result<typename Op::Reply>> ClusterSession::command(ShardId shard, Op op,
       if (store_again.sequence != nullptr) *store_again.sequence = 0;
     }
     if (reply) common_.recorder.took_effect(store_again.call, Op::kKind, *reply);
-    if (kIsLock && reply && id_ != used && replays()) continue;  // it may have been revoked since
+    if (kIsLock && reply && !is_current(used) && replays()) continue;  // it may have been revoked since
     if (reply) co_return answered<typename Op::Reply>(*reply);
     if (reply.error().code != Errc::fenced || (attempt >= 2 && !replays()))
       co_return fail(std::move(reply.error()));

@@ -68,10 +68,10 @@ Task<Result<Buffer>> ClusterSession::send_for_replay(ShardId shard, u16 kind, Bu
   const cluster::RequestId id = number.id(id_);
   const Recorder::Request recorded(common_.recorder,
                                    {id.session, id.sequence, shard, kind, {}, {}, replayed});
-  while (!leaders_.is_attached(shard) && id_ == id.session)
+  while (!leaders_.is_attached(shard) && is_current(id.session))
     if (const Result<void> attached = co_await attach(shard).result(); !attached)
       co_await wait_to_retry(id.session, attached.error());
-  if (id_ != id.session) co_return fail(Errc::fenced);
+  if (!is_current(id.session)) co_return fail(Errc::fenced);
   for (;;) {
     Result<cluster::ShardReply> reply = co_await call(shard, kind, id, body).result();
     if (reply && reply->code == Errc::ok) co_return std::move(reply->body);
