@@ -80,7 +80,7 @@ Task<Result<Inode>> apply_to_open(State& state, FilePtr file, AttributeChange ch
 // come, unless they would overtake other changes by that.
 bool may_ride(const State& state, const OpenFile& file) {
   return file.write_back.behind && file.write_back.riding &&
-         (state.held.has_last_place(file.id()) || CFS_MUTANT(client_attributes_overtake_steps));
+         (state.held.has_last_slot(file.id()) || CFS_MUTANT(client_attributes_overtake_steps));
 }
 
 // True if the change may wait for the next commit, which comes at the latest when the writer closes the file.

@@ -120,7 +120,7 @@ bool Delegations::may_queue(const Operation& op, const meta::Claims& claims,
   return std::ranges::none_of(claims.changes, [this](InodeId inode) { return has_unlinked(inode); });
 }
 
-bool Delegations::keep_place(InodeId file, u64 from, u64 bytes) {
+bool Delegations::reserve_slot(InodeId file, u64 from, u64 bytes) {
   const Delegation* held = find(file);
   if (held == nullptr || !held->current || held->directory || !is_enabled(file.shard())) return false;
   const std::optional<Inode> now = rows_.find_inode(file);
@@ -132,7 +132,7 @@ bool Delegations::keep_place(InodeId file, u64 from, u64 bytes) {
   return true;
 }
 
-bool Delegations::has_place(const Operation& op) const {
+bool Delegations::has_slot(const Operation& op) const {
   const auto* write = op.as<meta::TimedWrite>();
   return write != nullptr && steps_.has_place(write->inode);
 }
@@ -174,7 +174,7 @@ Task<Result<Buffer>> Delegations::execute(const Operation& op, cluster::RequestI
   follow_limits(op.shard);
   std::optional<meta::Claims> claims = claims_of(op);
   // Later operations wait for a reserved slot, so its commit must not wait for anything behind them.
-  const bool may_wait = !has_place(op);
+  const bool may_wait = !has_slot(op);
   bool local = op.local != Operation::Local::never;
   if (local && may_wait && store_again.is_awaited)
     local = policy_->should_queue_sync(!steps_.are_all_awaited());

@@ -29,13 +29,13 @@ class Delegations final : public RequestFilter {
   Task<Result<Buffer>> execute(const Operation& op, cluster::RequestId id, StoreAgain store_again) override;
   Task<Result<Buffer>> resend(const Operation& op, cluster::RequestId id) override;
 
-  // Keeps a place for the commit of a closed file whose content is still being stored: what is done from now
-  // on becomes durable after it. False: the caller must wait for the commit. leave_place() ends it.
-  // The content has so many `bytes`, and none before the offset `from`.
-  bool keep_place(InodeId file, u64 from, u64 bytes);
-  bool leave_place(InodeId file) { return steps_.leave_place(file); }
-  bool has_place(InodeId file) const { return steps_.has_place(file); }
-  bool has_last_place(InodeId file) const { return steps_.has_last_place(file); }
+  // Reserves a queue slot for the commit of a closed file whose content is still being stored, so that later
+  // operations become durable after it. False: the caller must wait for the commit. The content has so many
+  // `bytes`, and none before the offset `from`.
+  bool reserve_slot(InodeId file, u64 from, u64 bytes);
+  bool release_slot(InodeId file) { return steps_.leave_place(file); }
+  bool has_slot(InodeId file) const { return steps_.has_place(file); }
+  bool has_last_slot(InodeId file) const { return steps_.has_last_place(file); }
   Task<void> gather(InodeId file) { return steps_.gather(file); }
   void before_mkdir(InodeId parent, u32 thread) { policy_->before_mkdir(parent, thread); }
   void hurry() { steps_.hurry(); }
@@ -128,7 +128,7 @@ class Delegations final : public RequestFilter {
   bool is_enabled(ShardId shard) const;
   bool disable_if_drained();
   const Delegation* find(InodeId inode) const;
-  bool has_place(const Operation& op) const;
+  bool has_slot(const Operation& op) const;
   bool covers(InodeId inode, const Operation& op) const;
   bool lacks_extents(InodeId file, const Operation& op) const;  // of a delegated file
   std::optional<DelegationMiss> first_miss(const Operation& op, const meta::Claims& claims) const;

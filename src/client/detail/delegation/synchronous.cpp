@@ -75,7 +75,7 @@ bool Delegations::must_flush_before(const Operation& op, bool changes,
 }
 
 Task<Result<void>> Delegations::flush_before(const Operation& op, const std::optional<meta::Claims>& claims) {
-  auto ahead = has_place(op)              ? steps_.flush_before_place(op.as<meta::TimedWrite>()->inode)
+  auto ahead = has_slot(op)               ? steps_.flush_before_place(op.as<meta::TimedWrite>()->inode)
                : may_overtake(op, claims) ? steps_.flush_before(op.shard)
                                           : steps_.flush();
   const Result<void> flushed = co_await std::move(ahead).result();

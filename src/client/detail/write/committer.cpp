@@ -232,7 +232,7 @@ Task<Result<void>> Committer::commit_part(FilePtr file, CommitPart& part,
   for (int attempt = 1;; ++attempt) {
     Result<data::StoredChunks> tried = co_await store(file, part).result();
     // Its close has succeeded, so no program would hear of the error. The metadata has space of its own.
-    if (!tried && is_verdict(tried.error().code) && held_.has_place(file->id())) {
+    if (!tried && is_verdict(tried.error().code) && held_.has_slot(file->id())) {
       CFS_PROBE(client_closed_file_inlined, "the chunks of a closed file are refused, and it goes inline");
       for (PlannedExtent& extent : part.extents) extent = {extent.offset, extent.bytes, true};
       tried = data::StoredChunks();

@@ -121,7 +121,7 @@ bool WriteBack::flush_behind(const FilePtr& file) {
   if (may_fail || !quota_.is_set_aside(*file) || file->write_back.running || !common_.scope.accepting())
     return false;
   std::optional<runtime::Mutex::Guard> lock = file->write_back.lock.try_lock();
-  if (!lock || !held_.keep_place(file->id(), dirty.runs().front().offset, dirty.bytes())) return false;
+  if (!lock || !held_.reserve_slot(file->id(), dirty.runs().front().offset, dirty.bytes())) return false;
   CFS_PROBE(client_close_ahead, "a close does not wait until the content is stored");
   file->write_back.running = file->write_back.behind = true;
   common_.scope.spawn(run_behind(file, std::move(*lock)));
@@ -133,7 +133,7 @@ Task<void> WriteBack::run_behind(FilePtr file, runtime::Mutex::Guard lock) {
   const u64 failures = file->failures.count, inlined = committer_.inlined();
   (void)co_await flush_locked(file).result();
   // Without its place, the commit was the shard's answer, and steps that were made meanwhile come after it.
-  if (held_.leave_place(file->id()) && held_.needs(file->id())) leases_.touched(file->id());
+  if (held_.release_slot(file->id()) && held_.needs(file->id())) leases_.touched(file->id());
   const bool failed = file->failures.count != failures;
   if (failed || committer_.inlined() != inlined) behind_again_ = common_.env.now() + kWaitAfterFailure;
   if (failed && file->writers == 0) held_.note_failure(file->id(), file->failures.last);
