@@ -48,7 +48,7 @@ class LoanUser {
   virtual bool may_lend_for_writing(HandleId, InodeId) const { return true; }
   virtual bool may_lend_names(InodeId /*directory*/, InodeId /*place*/) const { return true; }
   virtual bool may_lend_name(InodeId parent, const std::string& name, InodeId inode) const = 0;
-  // In the order of the uses. It may be called from within any verb, so it must only keep books.
+  // In the order of the uses. It may be called from within any verb, so it must only update state.
   virtual void on_use(const LoanUse& use) = 0;
 };
 

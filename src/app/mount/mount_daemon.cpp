@@ -91,7 +91,7 @@ void request_stop(Mount& mount, int signal) {
 }
 
 // The signal may have gone to an earlier process of the mount.
-void obey_earlier_stop(Mount& mount) {
+void handle_earlier_stop(Mount& mount) {
   if (const int signal = mount.recovery->life().stop; signal != 0 && mount.stop_signal == 0)
     request_stop(mount, signal);
 }
@@ -189,7 +189,7 @@ runtime::Task<void> reopen_metrics(Mount& mount) {
 runtime::Task<void> poll_recovery(Mount& mount) {
   for (;;) {
     mount.recovery->poll(mount.session->stats(), mount.options.failover.has_value());
-    obey_earlier_stop(mount);
+    handle_earlier_stop(mount);
     if (mount.recovery->life().is_settled())
       save_options(mount);  // not earlier: a failed upgrade must leave the old ones
     else if (mount.client->files().is_recovering() && mount.client->files().is_refused())
@@ -395,7 +395,7 @@ runtime::Task<Result<void>> connect_and_serve(Mount& mount) {
       mount.device = mount.options.number;
       mount.fuse = ::dup(mount.recovery->held()[kHeldDevice]);
     }
-    obey_earlier_stop(mount);
+    handle_earlier_stop(mount);
     if (const bool serves = co_await succeed_dead_process(mount, resumable); !serves)
       co_return Result<void>();
   }

@@ -37,7 +37,7 @@ struct Mount {
   // reuses the number for the next mount as soon as this one is gone.
   std::string device;
   int fuse = -1;           // another descriptor of the same /dev/fuse
-  int stop_signal = 0;     // that this process has obeyed
+  int stop_signal = 0;     // that this process has handled
   bool abandoned = false;  // by `umount --force`: writes that cannot be committed are dropped
   std::unique_ptr<MountSocket> socket;
   std::unique_ptr<MountSocket> successor_socket;  // see successor_socket_name()

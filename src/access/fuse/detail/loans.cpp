@@ -1,4 +1,4 @@
-// What the session lends to the further reactors, and its books of what they have answered.
+// What the session lends to the further reactors, and its record of what they have answered.
 #include <fcntl.h>
 
 #include "access/fuse/detail/sample.h"
