@@ -24,6 +24,7 @@ from s3_gateways import PROGRAMS
 from stores import MINIO
 
 SCENARIO = {"area": "admin", "limit": 1800, "gate": False}
+LIMIT = 900  # seconds for a block; the benchmark in tuning.md writes 4 GiB
 
 NOT_RUN = {
     "kubernetes": "needs a registry and a Kubernetes cluster; the scenario `kubernetes` installs the chart",
@@ -91,7 +92,7 @@ class Example:
 
     def follow(self) -> None:
         check(self.blocks, "the guide has no example")
-        self.reader.follow(self.blocks)
+        self.reader.follow(self.blocks, limit=LIMIT)
 
     def transcript(self, code: int = 0) -> None:
         """The block has a command after `$`, and then what that prints."""
@@ -265,4 +266,4 @@ def run(context: Any) -> None:
     for page in pages:
         name = guides.step_name(page)
         if page not in NOT_RUN and (not context.only or name in context.only):
-            context.steps.run(name, try_guide, page, Path(context.work, name + ".site"), limit=400)
+            context.steps.run(name, try_guide, page, Path(context.work, name + ".site"), limit=2 * LIMIT)

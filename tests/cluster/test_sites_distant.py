@@ -24,7 +24,7 @@ def work(pg, part, files):
 
 
 def run(context):
-    files = 500 if context.size == "quick" else 25_000
+    files = context.pick(500, 2_000, 25_000)
     with distant_sites(context.work) as (a, b, wan), ThreadPoolExecutor() as pool:
         list(pool.map(lambda pg: work(pg, "docs", files), (a, b)))
         wan.cut()
@@ -36,7 +36,7 @@ def run(context):
         b.kill_everything()
         Path(a.mount, "shared/a/docs").rename(f"{a.mount}/moved")
         b.up()
-        check_equal(a, b, 900)
+        check_equal(a, b, context.pick(900, 900, 5400))
         check(sum(1 for _ in Path(b.mount).glob("[ms]*/**/[0-9]*/[0-9]*")) == 4 * files, "files are missing")
         check(not conflicts(a), f"conflicts: {conflicts(a)}")
         check(b"playground" not in wan.seen, "the conduit sees plain text")

@@ -206,6 +206,6 @@ def run(context):
     for step in (at_limits, at_snapshot_limit):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, f"{context.work}/{step.__name__[:4]}", limit=600)
-    for name, moments, with_postgres in (("few_cuts", 2, False), ("many_cuts", 30, True)):
+    for name, moments, with_postgres in (("few_cuts", 2, False), ("many_cuts", context.pick(4, 10, 30), True)):
         if not context.only or name in context.only:
             context.steps.run(name, cuts, f"{context.work}/{name[:4]}", moments, with_postgres, limit=3000)

@@ -5,7 +5,6 @@ import os
 import shutil
 import signal
 import threading
-import time
 from collections import Counter
 from pathlib import Path
 
@@ -110,9 +109,8 @@ def grow(work):
 
     wait_for(is_wide, 300, "wider stripes", 0.5)
     check(max(announced) <= 0.26 * 96 * MIB, f"status announces {max(announced)} bytes")
-    time.sleep(1)
     # The eleven hold less than all of it.
-    check(strip_bytes(pg) < 1.3 * 96 * MIB * 23 / 24, f"{strip_bytes(pg) / MIB:.0f} MiB of strips remain")
+    wait_for(lambda: strip_bytes(pg) < 1.3 * 96 * MIB * 23 / 24, 300, "the end of the narrow stripes", 1)
     pg.kill(2)
     pg.kill(3)
     check_files(pg, files)
