@@ -162,6 +162,8 @@ std::string Playground::client_path(const char* name) const {
 }
 
 std::optional<pid_t> Playground::node_process(unsigned node) const {
+  if (const auto child = children_.find(node); child != children_.end() && child_runs(child->second))
+    return child->second;
   return living_process(node_path(node, "pid"), node_path(node, "data"));
 }
 std::optional<pid_t> Playground::client_process() const {
@@ -213,6 +215,7 @@ Result<void> Playground::start_node(unsigned node) {
     command.insert(command.end(), {"--fast-size", std::to_string(options_.fast_bytes)});
   }
   TRY_ASSIGN(const pid_t pid, start_process(command, node_path(node, "log")));
+  children_[node] = pid;
   return write_file(node_path(node, "pid"), std::to_string(pid));
 }
 

@@ -6,6 +6,7 @@
 
 #include <sys/types.h>
 
+#include <map>
 #include <optional>
 #include <string>
 
@@ -72,7 +73,8 @@ class Playground {
 
   PlaygroundOptions options_;
   cluster::ClusterSpec spec_;
-  bool is_new_ = false;  // this process has made it
+  bool is_new_ = false;                 // this process has made it
+  std::map<unsigned, pid_t> children_;  // the nodes that this process has started
 };
 
 std::string default_playground_mount();

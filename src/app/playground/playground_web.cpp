@@ -27,7 +27,7 @@ Result<void> launch_playground_web(const Playground& playground, const std::stri
   for (const double deadline = monotonic_seconds() + 60; monotonic_seconds() < deadline;) {
     sleep_seconds(0.1);
     if (accepts_connections(port)) return {};
-    if (!playground_web_process(directory)) break;
+    if (!child_runs(pid)) break;
   }
   return fail(Errc::unavailable, fmt::format("the web UI did not start: see {}/log", state));
 }

@@ -240,6 +240,17 @@ TEST_F(ProcessTest, AProcessHasEndedThoughItsParentDoesNotAsk) {
   for (const int end : told) ::close(end);
 }
 
+TEST_F(ProcessTest, AChildRunsFromItsStartToItsEnd) {
+  for (int i = 0; i < 100; ++i) {
+    const pid_t child = start_process({"/bin/sleep", "1000"}, at("log")).value();
+    EXPECT_TRUE(child_runs(child));
+    ::kill(child, SIGKILL);
+    siginfo_t ended{};
+    ASSERT_EQ(::waitid(P_PID, child, &ended, WEXITED | WNOWAIT), 0);
+    EXPECT_FALSE(child_runs(child));
+  }
+}
+
 TEST_F(ProcessTest, AProcessLivesWhileOneOfItsThreadsDoes) {
   const pid_t child = ::fork();
   if (child == 0) {

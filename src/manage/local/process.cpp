@@ -66,8 +66,7 @@ Result<pid_t> start_process(const std::vector<std::string>& arguments, const std
   argv.push_back(nullptr);
   const int out = ::open(log.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
   if (out < 0) return fail_errno(errno, "open log " + log);
-  // A successful exec closes them; before that, /proc shows our own command line for the new process.
-  int ends[2];
+  int ends[2];  // the child sends its errno if exec fails
   if (::pipe2(ends, O_CLOEXEC) != 0) return fail_errno(errno, "start " + arguments[0]);
   const pid_t pid = ::fork();
   if (pid == 0) {
@@ -139,6 +138,8 @@ std::string variable_or(const char* name, std::string otherwise) {
 std::string home_directory() { return variable_or("HOME", "/root"); }
 
 std::string default_playground_directory() { return home_directory() + "/.local/share/claudefs/playground"; }
+
+bool child_runs(pid_t pid) { return ::waitpid(pid, nullptr, WNOHANG) == 0; }
 
 std::optional<pid_t> living_process(const std::string& pid_file, const std::string& marker) {
   const Result<std::string> text = read_file(pid_file);

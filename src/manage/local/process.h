@@ -38,7 +38,10 @@ Result<std::string> unattended_output_of(const std::string& line);
 Result<void> pipe_to_unattended(const std::string& line, std::string_view input);
 // An empty variable counts as unset.
 std::string variable_or(const char* name, std::string otherwise = "");
-// Returns the pid in `pid_file` if that process lives and its command line contains `marker`.
+// For a pid from start_process(). Reaps the child if it has ended.
+bool child_runs(pid_t pid);
+// Returns the pid in `pid_file` if that process lives and its command line contains `marker`. It can miss a
+// process that has just been started: Linux shows an empty command line until execve(2) is complete.
 std::optional<pid_t> living_process(const std::string& pid_file, const std::string& marker);
 // Waits until the process is gone. Returns false if that takes longer than `seconds`.
 bool wait_gone(pid_t pid, double seconds);
