@@ -8,19 +8,23 @@ export type Polled<T> = { data?: T; error?: string };
 
 // "changed": something was modified. "signed-out": the session has ended. "volume-chosen".
 export const events = new EventTarget();
+// A 401 says nothing about a session that began after the request.
+let signIns = 0;
 
 export async function request<T>(method: string, path: string, body?: object): Promise<T> {
   const headers = { "Content-Type": "application/json" };
   // Without a timeout, a frozen gateway would leave its last "healthy" on the page.
   const signal = AbortSignal.timeout(path === "/health" ? 15_000 : 300_000);
+  const signInsBefore = signIns;
   const response = await fetch(`api/v1${path}`, { method, headers, signal, body: JSON.stringify(body) }).catch(() => {
     throw new Error("The gateway does not answer.");
   });
-  if (response.status === 401) events.dispatchEvent(new Event("signed-out"));
+  if (response.status === 401 && signIns === signInsBefore) events.dispatchEvent(new Event("signed-out"));
   if (!response.ok) {
     const error: Schema["Error"] | null = await response.json().catch(() => null);
     throw new Error(error?.message ?? `HTTP status ${response.status}`);
   }
+  if (method === "POST" && path === "/session") ++signIns;
   if (method !== "GET") events.dispatchEvent(new Event("changed"));
   return response.json();
 }

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import https from "node:https";
 import type { AddressInfo } from "node:net";
 import { userInfo } from "node:os";
-import { chromium, request } from "playwright-core";
+import { chromium, type Route, request } from "playwright-core";
 
 type Settings = Record<"port" | "password" | "state" | "part" | "chromium" | "screenshots", string> & {
   proxyPort?: number;
@@ -212,6 +212,18 @@ async function signInWithPassword() {
   await page.reload();
   await see("All volumes");
   assert.equal(await page.evaluate(() => document.cookie), "");
+}
+
+async function lateRefusalLeavesNextSession() {
+  const held = await new Promise<Route>((resolve) => page.route("**/api/v1/health", resolve, { times: 1 }));
+  await signOut();
+  await confirm({ name: "admin", password: settings.password });
+  const delivered = page.waitForResponse((response) => response.request() === held.request());
+  await held.fulfill({ status: 401, json: { message: "sign in first" } });
+  await (await delivered).finished();
+  await visit("Administration", "Users");
+  await visit("Volumes");
+  await see("All volumes");
 }
 
 async function volumesAndQuotas() {
@@ -908,6 +920,7 @@ const parts: Record<string, (() => Promise<void>)[]> = {
   healthy: [
     singleSignOnThroughDeepLink,
     signInWithPassword,
+    lateRefusalLeavesNextSession,
     volumesAndQuotas,
     chosenVolumeStays,
     space,
