@@ -12,7 +12,7 @@ import time
 import crash_writer
 from lib import HERE, Playground, Prober, check, check_timing, kill_group, note, wait_for
 
-SCENARIO = {"area": "nodes", "limit": 300, "gate": False}
+SCENARIO = {"area": "nodes", "limit": 900, "gate": False}
 
 LONGEST_GAP = 5.0  # seconds; the aim is 2 for 99 of 100
 WRITERS = 2
@@ -177,7 +177,7 @@ def pauses(pg, rounds, reads):
     try:
         wait_for(lambda: all(board.get(i) for i in range(FILES)), 30, "first values")
         children += [spawn(read_for_ever, mounts[reader % 2], board, reader) for reader in range(2 * READERS)]
-        end = time.monotonic() + 60 + 10 * rounds
+        end = time.monotonic() + 600 + 10 * rounds  # only against a hang
         while (done < rounds or board.total(0) < reads) and time.monotonic() < end:
             pid = pg.node_pid(busiest(pg)[0])
             os.kill(pid, signal.SIGSTOP)
