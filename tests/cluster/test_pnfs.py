@@ -4,8 +4,8 @@ import hashlib
 import os
 import re
 import signal
-import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from lib import Skip, call, check, check_timing, free_ports, guest_command, metrics, note, tail, wait_for
 from test_nfs import Gateway, exported_cluster
@@ -121,10 +121,10 @@ def survives(tree, gateways, seconds, what, lose, bring_back):
         time.sleep(seconds / 3)
         bring_back(victim)
 
-    thread = threading.Thread(target=disturb)
-    thread.start()
-    out = in_guest(LOOP, gateways[0], 200, SECONDS=seconds)
-    thread.join()
+    with ThreadPoolExecutor(1) as pool:
+        disturbance = pool.submit(disturb)
+        out = in_guest(LOOP, gateways[0], 200, SECONDS=seconds)
+        disturbance.result()
     count = check_sums(tree)
     note("a server %s: %s" % (what, out.strip()))
     longest = [float(time) for time in re.findall(r"longest:? ([\d.]+)", out)]
