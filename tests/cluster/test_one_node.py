@@ -2,7 +2,7 @@
 import os
 
 import trees
-from lib import Playground, check, claudefs, must
+from lib import Playground, check, claudefs, must, wait_for
 
 SCENARIO = {"area": "nodes", "limit": 120, "gate": False}
 
@@ -25,6 +25,8 @@ def run(context, nodes=1):
     pg.wait_whole(60)  # what a node that just started holds is looked at first
     status = pg.status()
     check(len(status["nodes"]) == nodes, "status lists %d nodes" % len(status["nodes"]))
+    # A new cluster balances its leaders, and is "starting" while one of them moves.
+    status = wait_for(lambda: (now := pg.status())["cluster"]["state"] != "starting" and now, 60, "the start", 0.5)
     check(status["cluster"]["state"] == "healthy", "state is %s: %s" % (status["cluster"]["state"], status["alerts"]))
     pg.remount()
     trees.compare(source, os.path.join(pg.mount, "copy"))
