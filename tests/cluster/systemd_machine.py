@@ -13,7 +13,7 @@ from pathlib import Path
 import csi_driver
 from lib import children_of, check, noise, wait_for
 
-PATIENCE = 1200  # seconds, for an emulated processor that shares a core with other scenarios
+PATIENCE = 400  # seconds, for an emulated processor
 ADDRESS, CLUSTER = "127.0.0.1:7700", "/etc/claudefs/cluster.toml"
 MOUNTS = {"/mnt/unit": "mnt-unit.mount", "/auto/files": "autofs.service", "/mnt/service": "files.service",
           "/mnt/used": "mnt-used.mount"}

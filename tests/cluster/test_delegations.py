@@ -34,7 +34,7 @@ class Guest:
             script = GUEST.replace("PORT", str(gateway.port)).replace("CONTROL", str(listener.getsockname()[1]))
             self.process = subprocess.Popen(guest_command("--timeout", str(limit), "--", "bash", "-c", script), stdin=subprocess.DEVNULL,
                                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True)
-            listener.settimeout(limit)
+            listener.settimeout(120)
             try:
                 self.line = listener.accept()[0].makefile("rwb")
             except TimeoutError:

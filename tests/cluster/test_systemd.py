@@ -9,7 +9,7 @@ from pathlib import Path
 from csi_driver import need_driver
 from lib import HERE, HOST_ROOT, ROOT, Skip, call, check, claudefs, guest_command, must, tail
 
-SCENARIO = {"area": "client", "limit": 6000, "gate": False}
+SCENARIO = {"area": "client", "limit": 3000, "gate": False}
 
 # The machine's root is this one's, without its services and packages, and with changes on the guest's disk.
 GUEST = HOST_ROOT + r"""
@@ -51,8 +51,8 @@ def run(context):
     need_driver()
     package = os.environ.get("CLAUDEFS_PACKAGE") or make_package(context.work)
     modules = [f"--module={name}" for name in ("fuse", "autofs4", "overlay", "ext4")]
-    done = call(guest_command("--timeout", "5900", "--mem", "3G", "--net", "none", "--nvme", "8G", *modules, "--share",
+    done = call(guest_command("--timeout", "2900", "--mem", "3G", "--net", "none", "--nvme", "8G", *modules, "--share",
                               "/:/host:ro", "--", "sh", "-c", GUEST, "sh", f"{HERE}/systemd_machine.py", str(package)),
-                5950)
+                2950)
     check(done.code == 0, tail(done.out, 8000) + tail(done.err, 3000))
     return "; ".join(done.out.splitlines())
