@@ -23,10 +23,9 @@ def run(context, nodes=1):
     copied = trees.copy(source, os.path.join(pg.mount, "copy"))
     trees.compare(source, os.path.join(pg.mount, "copy"))
     pg.wait_whole(60)  # what a node that just started holds is looked at first
-    status = pg.status()
-    check(len(status["nodes"]) == nodes, "status lists %d nodes" % len(status["nodes"]))
-    # A new cluster balances its leaders, and is "starting" while one of them moves.
+    # A new cluster can return to "starting" after it was whole.
     status = wait_for(lambda: (now := pg.status())["cluster"]["state"] != "starting" and now, 60, "the start", 0.5)
+    check(len(status["nodes"]) == nodes, "status lists %d nodes" % len(status["nodes"]))
     check(status["cluster"]["state"] == "healthy", "state is %s: %s" % (status["cluster"]["state"], status["alerts"]))
     pg.remount()
     trees.compare(source, os.path.join(pg.mount, "copy"))
