@@ -218,7 +218,10 @@ NIGHTLY = [
         f"{UNIT} sim runtime --only '{TIMED_TESTS}'",
         f"{CLUSTER} --timed --jobs 1",
     ], needs=["build", "build-tests", "lab"]),
-    Part("soak", "an hour of churn on twelve nodes", [f"{CLUSTER} --area soak"], needs=["build"]),
+    Part("soak", "an hour of churn on twelve nodes, and the large sizes of two scenarios with sites", [
+        f"{CLUSTER} --area soak",
+        f"{CLUSTER} --full sites_distant sites_recovery",
+    ], needs=["build"]),
     Part("arm64", "cross-build the package for arm64, and run its codec and format tests under emulation", [
         "tools/package --arch arm64",
         "tools/build arm64 $NINJA_FLAGS format_tests",
