@@ -23,8 +23,9 @@ using runtime::Task;
 using namespace std::chrono_literals;
 
 constexpr Duration kMapTimeout = 1s;
-constexpr Duration kMapAgeMin = 250ms;   // after a failed round, the map is not fetched again before this
-constexpr Duration kTimePerByte = 16us;  // of a request, on a link that gives it 0.5 Mbit/s
+constexpr Duration kSlowMapTimeout = 5s;  // the time limit of a handshake
+constexpr Duration kMapAgeMin = 250ms;    // after a failed round, the map is not fetched again before this
+constexpr Duration kTimePerByte = 16us;   // of a request, on a link that gives it 0.5 Mbit/s
 constexpr Duration kTransferTimeMax = 6s;
 
 // One call_raw under way.
@@ -267,15 +268,32 @@ class RouterImpl final : public Router {
 
   Task<Result<void>> ask_source() { co_return adopt(co_await source_()); }
 
+  // The first round is quick, so that a silent node does not delay the question to the next one.
   Task<Result<void>> ask_nodes() {
+    const Instant began = env_.now();
+    const Result<void> quick = co_await ask_in_turn(std::nullopt).result();
+    const bool timed_out = !quick && is_retryable(quick.error().code) && env_.now() - began >= kMapTimeout;
+    if (!timed_out || !options_.waits_for_first_map || shard_count() != 0) co_return quick;
+    const Result<void> slow = co_await ask_in_turn(env_.now() + kSlowMapTimeout).result();
+    // The first round's error names all addresses.
+    co_return slow || !is_retryable(slow.error().code) ? slow : quick;
+  }
+
+  Task<Result<net::TypedReply<ClusterMap>>> ask_node(std::string address, std::optional<Instant> deadline) {
+    if (!deadline) return net::call(client_, std::move(address), GetMap{}, kMapTimeout);
+    return net::connect_and_call(client_, std::move(address), GetMap{}, *deadline - env_.now());
+  }
+
+  // With a deadline, a node may take all the remaining time. Without one, each has kMapTimeout.
+  Task<Result<void>> ask_in_turn(std::optional<Instant> deadline) {
     Error last{Errc::unavailable, "no address of any node is known"};
     std::string tried;
     std::vector<std::string> addresses = sources();
     const bool knows_cluster = options_.knows_cluster || shard_count() != 0;
     std::size_t foreign = 0;
-    for (std::size_t i = 0; i < addresses.size(); ++i) {
+    for (std::size_t i = 0; i < addresses.size() && (!deadline || env_.now() < *deadline); ++i) {
       const std::string address = addresses[i];
-      auto reply = co_await net::call(client_, address, GetMap{}, kMapTimeout).result();
+      auto reply = co_await ask_node(address, deadline).result();
       if (reply && is_from_outsider(reply->message)) {
         for (const NodeView& node : reply->message.nodes)
           if (std::ranges::count(addresses, node.address) == 0) addresses.push_back(node.address);

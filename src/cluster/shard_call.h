@@ -66,6 +66,8 @@ struct RouterOptions {
   // Then the call fails with Errc::timed_out, naming the shard.
   runtime::Duration give_up_after{60'000'000'000};
   bool knows_cluster = false;  // an earlier process has reached it with these seeds and credentials
+  // For callers that do not repeat refresh(): if all nodes are too slow for the first map, it waits for them.
+  bool waits_for_first_map = false;
 };
 
 // Finds a shard's leader and follows its hints. Repeats what may be repeated (with the same RequestId), with

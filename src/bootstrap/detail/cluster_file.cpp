@@ -80,6 +80,7 @@ ClusterClient connect_cluster(runtime::Env& env, const cluster::ClusterSpec& spe
   if (seeds.empty()) seeds = addresses_of(spec);
   cluster::RouterOptions options;
   options.give_up_after = give_up_after;
+  options.waits_for_first_map = true;
   out.router = cluster::Router::create(env, *out.rpc, std::move(seeds), options);
   return out;
 }

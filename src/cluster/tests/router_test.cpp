@@ -259,6 +259,48 @@ TEST(Router, SaysWhoWasTriedWhenNobodyAnswers) {
   rig.world.heal();
   EXPECT_TRUE(put(rig, 2).has_value());
 }
+
+// A new process asks for its first map. Returns the result and how long it took.
+std::pair<Result<void>, Duration> first_refresh(Rig& rig, std::vector<std::string> seeds) {
+  const std::unique_ptr<net::Client> client = net::Client::create(*rig.client_node, rig.identity({}));
+  const std::unique_ptr<Router> router =
+      Router::create(*rig.client_node, *client, std::move(seeds), rig.options);
+  const Instant began = rig.world.now();
+  const Result<void> done = sim::run(rig.world, *rig.client_node, router->refresh()).value();
+  return {done, rig.world.now() - began};
+}
+
+TEST(Router, WaitsForASlowHandshakeOnlyIfAsked) {
+  for (const bool waits : {false, true}) {
+    Rig rig(5, 3, Rig::Tls::required);
+    rig.options.waits_for_first_map = waits;
+    rig.world.node("a").pause(3s);
+    EXPECT_EQ(first_refresh(rig, {"a:7400"}).first.has_value(), waits);
+  }
+}
+
+TEST(Router, PrefersAQuickNodeToASlowHandshake) {
+  Rig rig(6);
+  rig.options.waits_for_first_map = true;
+  rig.world.node("a").pause(4s);
+  const auto [done, took] = first_refresh(rig, {"a:7400", "b:7400"});
+  EXPECT_TRUE(done.has_value());
+  EXPECT_LT(took, Duration(1500ms));
+}
+
+TEST(Router, LimitsTheWaitForTheFirstMap) {
+  Rig rig(7);
+  rig.options.waits_for_first_map = true;
+  const auto [refused, at_once] = first_refresh(rig, {"a:7401"});
+  EXPECT_FALSE(refused.has_value());
+  EXPECT_LT(at_once, Duration(500ms));
+  rig.world.isolate("client");
+  const auto [silent, took] = first_refresh(rig, {"a:7400", "b:7400", "c:7400"});
+  ASSERT_FALSE(silent.has_value());
+  EXPECT_TRUE(silent.error().text.contains("a:7400, b:7400, c:7400")) << silent.error().text;
+  EXPECT_LT(took, Duration(8500ms));
+}
+
 TEST(Router, GivesUpAtItsDeadline) {
   Rig rig(4);
   EXPECT_TRUE(put(rig, 1).has_value());
