@@ -808,7 +808,7 @@ async function tenantAdminInDarkModeOnAPhone() {
   await visit("Performance");
   await see("max 200 MiB/s");
   assert.deepEqual(await buttons(), []);
-  const volumePages = ["", "/quotas", "/snapshots", "/trash"].map((tab) => `#/volumes/runs${tab}`);
+  const volumePages = ["", "/locks", "/quotas", "/snapshots", "/trash"].map((tab) => `#/volumes/runs${tab}`);
   const expected = ["#/", "#/api-tokens", "#/qos", "#/volumes", ...volumePages];
   assert.deepEqual((await checkEveryPage("tenant", ["#/volumes/runs"])).sort(), expected);
   await signOut();
