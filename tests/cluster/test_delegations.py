@@ -7,11 +7,12 @@ import signal
 import socket
 import subprocess
 import time
+from itertools import pairwise
 
 from lib import Skip, check, check_timing, free_ports, guest_command, kill_group, metrics, note, tail, wait_for
 from test_nfs import Gateway, exported_cluster
 
-SCENARIO = {"area": "nfs", "limit": 300, "gate": False}
+SCENARIO = {"area": "nfs", "limit": 600, "gate": False}
 
 # Runs what it is told over a connection, and answers with the exit code and what it said.
 GUEST = r"""
@@ -23,7 +24,7 @@ while IFS= read -r line <&3; do
   cat /tmp/said >&3
 done
 """
-COUNTS = r"""awk '/ mounted on \/mnt /{on=1} on && /^[ \t]+[A-Z_]+:/{print $1, $2}' /proc/self/mountstats"""
+COUNTS = r"""awk '/^device /{on = $5 == "/mnt"} on && /^[ \t]+[A-Z_]+:/{print $1, $2}' /proc/self/mountstats"""
 UNCHANGED = 6  # seconds after which a file may be delegated
 REST = 12  # seconds after which the guest has surely called its server again, and may have delegations after a start or a loss
 
@@ -84,6 +85,18 @@ def reads_alone(guest, tree):
     check(sum(asked.values()) <= 10, "the guest asks its server: %s" % asked)
 
 
+def renew_delegation(guest: Guest, name: str) -> None:
+    """Linux returns a delegation by itself if it has not used it for two thirds of the lease time. Nothing is left
+    to recall then. So the guest reads the file until that needs no OPEN."""
+    def read_and_count_opens() -> int:
+        guest.do(f"x=; read -r x < /mnt/{name}; [ -n \"$x\" ]")
+        calls = guest.calls()
+        return calls["OPEN"] + calls["OPEN_NOATTR"]
+
+    opens = pairwise(read_and_count_opens() for _ in range(10))
+    check(any(before == after for before, after in opens), f"the guest gets no delegation for {name}")
+
+
 def sees_every_change(guest, tree, own, other, rounds):
     """Each change is made and answered, and then the guest looks."""
     # Other mounts in the same guest are other clients.
@@ -112,6 +125,7 @@ def sees_every_change(guest, tree, own, other, rounds):
         for at, name in enumerate(names):
             way = list(ways)[(at + number) % len(ways)]
             text = "%d by %s" % (number, way)
+            renew_delegation(guest, name)
             began = time.monotonic()
             ways[way](os.path.join(tree, name), text)
             longest = max(longest, time.monotonic() - began)
@@ -180,7 +194,7 @@ def run(context):
     pg, tree = exported_cluster(context)
     own, other = [Gateway(pg, "nfs%d" % number, ["--metrics", "127.0.0.1:%d" % (port + 1000), "--address", "10.0.2.2:%d" % port], port).start()
                   for number, port in enumerate(free_ports(2), 1)]
-    guest = Guest(own, 400)
+    guest = Guest(own, 2 * SCENARIO["limit"] * context.pick(1, 1, 6))  # the longest that the runner allows
     try:
         reads_alone(guest, tree)
         sees_every_change(guest, tree, own, other, context.pick(1, 3, 20))
