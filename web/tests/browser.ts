@@ -663,6 +663,8 @@ async function sitesAndConflicts() {
   await confirm();
   await row("default").getByRole("button", { name: "Pause" }).waitFor();
   await row("default").getByText("2 open").waitFor();
+  // A conflict is listed before its versions are in place, so it cannot be resolved at once.
+  await row("default").getByText("in sync", { exact: true }).waitFor();
   await shoot("sites");
   await follow("2 open");
   const conflicts = card("Conflicts between sites").getByRole("row");
