@@ -896,6 +896,11 @@ async function creatingNeverReplaces() {
 }
 
 async function deletingListsWhatGoes() {
+  // The list has the gateway's own session whenever another request for the volume is under way.
+  await page.route("**/api/v1/mounts?*", async (route) => {
+    const { items, total } = await (await route.fetch()).json();
+    await route.fulfill({ json: { items: [...items, { volume: "lab", mount: "claudefs web" }], total: total + 1 } });
+  });
   const ofVolume = ["1 snapshot: monday", "1 NFS export: /lab", "daemon (1)", "1 QoS rule", "1 S3 bucket: results"];
   for (const [section, tab, name, verb, texts] of [
     ["Volumes", "", "lab", "Delete", [...ofVolume, "1 mount"]],

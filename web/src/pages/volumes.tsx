@@ -12,6 +12,8 @@ import { hasLimit, subjectOfQuota } from "./quotas";
 export type Volume = Schema["VolumeUsage"];
 
 const s3Catalog = "claudefs.s3";
+// These sessions last for one request, such as the dialog's own for the snapshots.
+const internalSessions = ["claudefs web", "claudefs server"];
 
 // What sets a volume apart. Those that delete, lock or expose files are warnings.
 export function Flags({ volume }: { volume: Volume }) {
@@ -112,7 +114,12 @@ function VolumeDependents({ name }: { name: string }) {
       </Dependents>
       <Dependents title="These stop working:">
         <Dependent<Schema["Bucket"]> noun="S3 bucket" {...list("/s3/buckets")} where={isHere} name={nameOf} />
-        <Dependent<Schema["Mount"]> noun="mount" {...list("/mounts")} where={isHere} name={({ mount }) => mount} />
+        <Dependent<Schema["Mount"]>
+          noun="mount"
+          {...list("/mounts")}
+          where={(session) => isHere(session) && !internalSessions.includes(session.mount)}
+          name={({ mount }) => mount}
+        />
       </Dependents>
     </>
   );
