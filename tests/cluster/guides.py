@@ -13,7 +13,7 @@ So can a comment at the end of a command:
 import re
 import shlex
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from lib import ROOT, Done, call, check, tail
@@ -48,6 +48,26 @@ def sections(page: str) -> dict[str, list[Block]]:
                 found.setdefault(heading, []).append(Block(f"docs/{page}:{line}", directives.get("on", ""), script))
             directives = {}
     return found
+
+
+def opening_example(page: str) -> list[Block]:
+    return next(iter(sections(page).values()), [])
+
+
+def filled(block: Block, blank: str, *values: str) -> Block:
+    """Replaces each occurrence of `blank` with the next value."""
+    first, *rest = block.script.split(blank)
+    check(len(rest) == len(values), f"{block.place} does not have {blank} {len(values)} times")
+    return replace(block, script=first + "".join(value + after for value, after in zip(values, rest, strict=True)))
+
+
+def lines_of(block: Block) -> list[Block]:
+    return [replace(block, script=line) for line in block.script.splitlines()]
+
+
+def answering(*lines: str) -> list[str]:
+    """The words that run a command with these lines as its input."""
+    return ["sh", "-c", f"printf '%s\\n' {shlex.join(lines)} | \"$@\"", "answering"]
 
 
 def typed(script: str) -> str:

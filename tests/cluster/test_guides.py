@@ -18,7 +18,7 @@ from typing import Any
 
 import guides
 from example_site import HOST1, HOSTS, Site, connect, overlay
-from guides import Block
+from guides import Block, filled
 from lib import HERE, ROOT, Skip, check, claudefs, clear_up, must, wait_for
 from s3_gateways import PROGRAMS
 from stores import MINIO
@@ -27,11 +27,11 @@ SCENARIO = {"area": "admin", "limit": 1800, "gate": False}
 LIMIT = 900  # seconds for a block; the benchmark in tuning.md writes 4 GiB
 
 NOT_RUN = {
-    "kubernetes": "needs a registry and a Kubernetes cluster; the scenario `kubernetes` installs the chart",
+    "kubernetes": "the scenario `kubernetes_guide` runs it",
     "outages": "has no commands to try; the scenario `client_outage` causes its conflicts",
     "shared-cluster": "the scenario `shared_cluster` runs the whole page",
-    "slurm": "needs Slurm and the reader's own program; the scenario `slurm` runs the hooks",
-    "smb": "installs a package and asks for a password; the scenario `smb` shares a directory",
+    "slurm": "the scenario `slurm` runs it",
+    "smb": "the scenario `smb` runs it",
 }
 NODES = {"install": 0, "devices": 0, "sites": 0, "cluster": 3, "recovery": 3, "volumes": 3}  # the others have one
 
@@ -71,7 +71,7 @@ class Example:
 
     def __init__(self, page: str, work: Path):
         self.page, self.work = page, work
-        self.blocks = next(iter(guides.sections(page + ".md").values()), [])
+        self.blocks = guides.opening_example(page + ".md")
         self.site = Site(str(work), NODES.get(page, 1))
         overlay("/var/lib")
         check(ctypes.CDLL(None).unshare(0x04000000) == 0, "there is no UTS namespace")
@@ -102,14 +102,6 @@ class Example:
               f"{self.blocks[0].place}: exit {done.code}\n{done.out}{done.err}")
 
 
-def filled(block: Block, blank: str, *values: str) -> Block:
-    script = block.script
-    check(script.count(blank) == len(values), f"{block.place} does not have {blank} {len(values)} times")
-    for value in values:
-        script = script.replace(blank, value, 1)
-    return dataclasses.replace(block, script=script)
-
-
 def tokens_in(printed: str) -> list[str]:
     return list(dict.fromkeys(re.findall(r"cfs1-\S+", printed)))
 
@@ -122,8 +114,7 @@ def needs(path: Path | str) -> None:
 # --- guides that need more than a shell on host1 ----------------------------------------------------------------------
 
 def install(example: Example) -> None:
-    block = example.blocks[0]
-    first, join, mount = (dataclasses.replace(block, script=line) for line in block.script.splitlines())
+    first, join, mount = guides.lines_of(example.blocks[0])
     with contextlib.ExitStack() as running:
         host2, host3 = (running.enter_context(example.site.boot(name, HOSTS[name])) for name in ("host2", "host3"))
         connect(host2, HOSTS["host2"], host3, HOSTS["host3"], "between")

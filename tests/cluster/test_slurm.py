@@ -1,9 +1,13 @@
-"""A real slurmd runs an MPI-IO job on two mounts, with the shipped hook for scratch space and warming."""
+"""A real slurmd runs an MPI-IO job on two mounts, with the shipped hook for scratch space and warming.
+
+The job is the opening example of docs/slurm.md, and the hooks for scratch space are set as printed there.
+"""
 import json
 import os
 import shutil
 from pathlib import Path
 
+import guides
 import sandbox
 from lib import HERE, ROOT, Playground, Skip, call, check, claudefs, mount_metrics, must, noise, wait_for
 
@@ -20,14 +24,12 @@ SlurmdSpoolDir=/run/slurmd
 ProctrackType=proctrack/cgroup
 SelectType=select/cons_tres
 SlurmdParameters=config_overrides
-PrologSlurmctld={HOOK}
-EpilogSlurmctld={HOOK}
 Prolog={HOOK}
-TaskProlog={HOOK}
 NodeName=host1 CPUs=2
 PartitionName=all Nodes=host1 Default=YES
 """
-JOB = """#!/bin/sh -e
+TRAIN = """#!/bin/sh -e
+test "$*" = "--data {data} --temp-dir $SCRATCH"
 cd "$SCRATCH"
 if head -c 20M /dev/urandom >too-large; then exit 1; fi
 rm too-large
@@ -45,7 +47,9 @@ def start_slurm(work, pg):
     Path("/etc/claudefs/slurm.conf").write_text(
         f"SCRATCH={pg.mount}/jobs SCRATCH_VOLUME=default SCRATCH_BYTES=8MiB CLUSTER={pg.cluster_file} WARM_READS=yes")
     Path("/etc/sudoers.d/claudefs").write_text(f"slurm ALL=(root) NOPASSWD: {HOOK}\n")
-    Path("/etc/slurm/slurm.conf").write_text(SLURM_CONF)
+    hooks = guides.sections("slurm.md")["Scratch space for each job"][0]
+    hooks = guides.filled(hooks, "/usr/share/claudefs/slurm/hook", HOOK, HOOK, HOOK)
+    Path("/etc/slurm/slurm.conf").write_text(SLURM_CONF + hooks.script)
     Path("/etc/slurm/cgroup.conf").write_text("CgroupPlugin=cgroup/v1\n")
     must(["install", "-d", "-o", "slurm", "/run/slurmctld", "/run/slurmd"])
     must(["install", "-d", "/run/munge", "/var/lib/munge"])
@@ -55,6 +59,16 @@ def start_slurm(work, pg):
     sandbox.start("slurmctld", "slurmctld", "-D")
     sandbox.start("slurmd", "slurmd", "-D")
     wait_for(lambda: call(["sinfo", "-h", "-o", "%t"]).out.strip() == "idle", 120, "an idle node", 1)
+
+
+def submit_example(work, data, log):
+    """Returns the job's number. The job gets both CPUs of the node, one for each rank."""
+    Path("/usr/bin/train").write_text(TRAIN.format(work=work, data=data))
+    Path("/usr/bin/train").chmod(0o755)
+    (example,) = guides.opening_example("slurm.md")
+    script = guides.filled(example, "/data/imagenet", data, data).script
+    printed = must([*USER, "env", "SBATCH_EXCLUSIVE=exclusive", f"SBATCH_OUTPUT={log}", "bash", "-ec", script]).out
+    return printed.removeprefix("Submitted batch job ").strip()
 
 
 def age_markers(jobs):
@@ -148,10 +162,8 @@ def inside(work):
     (mount / "latest").symlink_to("set")
     start_slurm(work, pg)
     must(["mpicc", "-o", work / "mpi_writer", f"{HERE}/mpi_writer.c"])
-    (work / "job").write_text(JOB.format(work=work))
     cold = Path(pg.mount_again("cold"))
-    job = must([*USER, "sbatch", "--parsable", "-n2", f"--comment=warm={cold}/latest", f"--output={mount}/out/log",
-                work / "job"]).out.strip()
+    job = submit_example(work, f"{cold}/latest", mount / "out/log")
 
     def is_busy():
         state = must(["scontrol", "show", "job", job]).out

@@ -1,4 +1,5 @@
 """Two Samba servers, each over its own mount: share modes, locks, ACLs, copies, case, Previous Versions."""
+import contextlib
 import fcntl
 import json
 import os
@@ -6,10 +7,12 @@ import re
 import shutil
 import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from lib import HERE, Failure, Playground, Skip, check, guest_command, must, noise, wait_for
+import guides
+from example_site import Site, overlay
+from lib import HERE, ROOT, Failure, Playground, Skip, check, guest_command, must, noise, wait_for
 from smb_server import PASSWORD, USER, Samba, prepare
 from snapshot_tools import admin, snapshot
 
@@ -270,13 +273,64 @@ def kernel_client(s: Setup) -> None:
     equal((directory / "renamed").read_bytes(), content)
 
 
+# What docs/smb.md takes for granted. The package stands in for the one of the executable under test.
+GIVEN = r"""mkdir -p empty/DEBIAN /mnt/claudefs
+printf 'Package: claudefs\nVersion: 999\nArchitecture: all\nMaintainer: none\nDescription: none\n' >empty/DEBIAN/control
+dpkg-deb --build empty; dpkg --install empty.deb
+echo lab:x:61010:alice >> /etc/group; echo 'alice:*:1::::::' >> /etc/shadow
+claudefs mount host1:7700 /mnt/claudefs
+install -d -m 2775 -g lab /mnt/claudefs/projects
+"""
+
+
+@contextlib.contextmanager
+def debian_smbd(work: Path) -> Iterator[None]:
+    """It has the installed smb.conf."""
+    with subprocess.Popen(["/usr/sbin/smbd", "-F", "-l", work], stdin=subprocess.DEVNULL) as smbd:
+        try:
+            wait_for(lambda: must(["ss", "-Hltn", "sport = :445"]).out, 60, "smbd")
+            yield
+        finally:
+            smbd.terminate()
+
+
+def opening_example(s: Setup) -> None:
+    """That of docs/smb.md, as printed, on a cluster of its own. Its last command runs in a virtual machine."""
+    packages = list(Path(ROOT, "build/samba").glob("*.deb"))
+    if not packages:
+        raise Skip("run samba/build --package")
+    on_server, on_client = guides.opening_example("smb.md")
+    smbclient, mount = guides.lines_of(on_client)
+    os.umask(0o022)
+    work, shared = Path(s.pg.work, "site"), Path("/mnt/claudefs/projects")
+    (work / "reader").mkdir(parents=True)
+    shutil.copy(max(packages, key=os.path.getmtime), work / "reader")
+    with contextlib.closing(Site(str(work))) as site:
+        for path in ("/usr", "/var/cache", "/var/lib", "/var/log"):
+            overlay(path)
+        reader = guides.Reader(work / "reader", site.environment)
+        reader.follow([guides.Block("preparing smb", "", GIVEN)])
+        with debian_smbd(work):
+            reader.follow(guides.lines_of(on_server), lambda _: guides.answering(PASSWORD, PASSWORD))
+            (work / "reader/sent").write_text("by smbclient")
+            reader.follow([smbclient], lambda _: ["env", f"PASSWD={PASSWORD}", *guides.answering("put sent")])
+            equal(((shared / "sent").read_text(), (shared / "sent").owner()), ("by smbclient", "alice"))
+            if "CLAUDEFS_LAB" not in os.environ:
+                raise Skip("set CLAUDEFS_LAB")
+            script = (f"echo 10.0.2.2 host1 >> /etc/hosts; mkdir /mnt/projects\n{mount.script}\n"
+                      "cd /mnt/projects; cp sent copy")
+            must(guest_command("--env", f"PASSWD={PASSWORD}", "--", "bash", "-ec", script), 400)
+            equal((shared / "copy").read_text(), "by smbclient")
+
+
 def run(context) -> None:
     prepare()
     s = Setup(context)
     os.umask(0)
     s.local.chmod(0o777)
     for step in (configuration, files_and_streams, share_modes, locks_and_leases, read_leases, acls, server_side_copy,
-                 case_insensitive, previous_versions, many_connections, reused_volume_name, kernel_client):
+                 case_insensitive, previous_versions, many_connections, reused_volume_name, kernel_client,
+                 opening_example):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, s, limit=900)
     equal(s.pg.client_metrics()["claudefs_sessions_lost_total"], 0)
