@@ -70,9 +70,8 @@ def start_containerd(work):
     add_image("docker.io/library/busybox:1.36", shutil.which("busybox"))
 
 
-def start_kubernetes(work):
-    """Returns the option with which a component signs in."""
-    Path("kubelet.json").write_text(json.dumps(KUBELET))
+def start_api_server(work):
+    """Returns the paths of its certificate and of the administrator's kubeconfig."""
     Path("tokens").write_text("token,admin,admin,system:masters\n")
     must(["openssl", "genrsa", "-out", "accounts.key"])
     certificate, config = work / "certificates/apiserver.crt", work / ".kube/config"
@@ -90,6 +89,13 @@ def start_kubernetes(work):
                   "--service-account-key-file=accounts.key", "--service-account-signing-key-file=accounts.key",
                   "--service-account-issuer=https://host1", "--watch-cache=false")
     wait_for(lambda: call(["kubectl", "get", "--raw", "/readyz"]).code == 0, 300, "the API server", 5)
+    return certificate, config
+
+
+def start_kubernetes(work):
+    """Returns the option with which a component signs in."""
+    certificate, config = start_api_server(work)
+    Path("kubelet.json").write_text(json.dumps(KUBELET))
     sign_in = f"--kubeconfig={config}"
     sandbox.start("controllers", "kube-controller-manager", sign_in, "--leader-elect=false", "--secure-port=0",
                   f"--controllers={CONTROLLERS}", f"--root-ca-file={certificate}")
