@@ -48,8 +48,10 @@ struct Resolver {
               fmt::format(
                   "{0}; the losing version is /{1}/{2}: move it by hand, or run `claudefs conflict both {2}`",
                   why, site::kConflictDirectory, entry.id)};
+    // A conflict is listed before its versions are in place.
     return {Errc::conflict,
-            fmt::format("{}; arrange the files through a mount, then run `claudefs conflict take {} winner`",
+            fmt::format("{}; if that remains so after `claudefs site status --wait`, arrange the files "
+                        "through a mount, then run `claudefs conflict take {} winner`",
                         why, entry.id)};
   }
 
