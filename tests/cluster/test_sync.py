@@ -20,7 +20,7 @@ from stores import MinioStore
 SCENARIO = {"area": "client", "limit": 500,
             "gate": ["round_trip", "unreadable_source", "deletion", "bucket_directory", "changing_source",
                      "separated_links", "private_directories", "own_state", "overlap", "served_buckets",
-                     "single_failures"]}
+                     "single_failures", "own_settings", "download_permissions"]}
 USER = 4321
 
 
@@ -187,6 +187,59 @@ def own_state(pg):
         check(files_in(mounted) == kept | {"file"} and report["state_not_copied"] == 1, str(files_in(mounted)))
     write(source + ".list", "results/\r\n".encode("utf-16-le"))
     check("UTF-8" in sync(pg, "--delete", "--exclude-from", source + ".list", source + "/", url, code=1), "no mark")
+
+
+def own_settings(pg):
+    """The destination's pins, exemptions and S3 records stay, although the source lacks them."""
+    if not IS_ROOT:
+        raise Skip("needs root")
+    source, url, mounted = places(pg, "settled")
+    settings = ("user.claudefs.pin", "trusted.claudefs.exempt", "trusted.claudefs.s3")
+    write(source + "/old")
+    sync(pg, source + "/", url)
+    for number, destination in enumerate((url, mounted)):
+        for path in (mounted, mounted + "/old"):
+            for name in (*settings, "user.other"):
+                os.setxattr(path, name, b"1")
+        write(f"{source}/new{number}")
+        sync(pg, "--verify", source + "/", destination)
+        for path in (mounted, mounted + "/old"):
+            check(set(os.listxattr(path)) == set(settings), f"{path} has {os.listxattr(path)}")
+        check(os.listxattr(f"{mounted}/new{number}") == ["user.claudefs.pin"], "a new file is not pinned")
+
+
+def download_permissions(pg):
+    """An object has no permissions, so the file that it replaces must not become more open."""
+    if not IS_ROOT:
+        raise Skip("needs root")
+    pg.wait_level()
+    admin(pg, "s3", "bucket", "add", "downloads", "default/downloads")
+    key = json.loads(admin(pg, "s3", "key", "create", "--user", "root", "--json").out)
+    env = clean_environment(pg.work) | {"AWS_ACCESS_KEY_ID": key["access_key"],
+                                        "AWS_SECRET_ACCESS_KEY": key["secret_key"]}
+    modes = {"private": 0o600, "program": 0o750, "listed": 0o640, "team/private": 0o640, "shared/planted": 0o660}
+    for name in modes:
+        write(f"{pg.mount}/downloads/{name}", b"new")
+    local, url, mounted = places(pg, "downloaded")
+    gateway = S3Gateway(pg, "downloads", "--http")
+    try:
+        for destination, top in ((local, local), (url, mounted)):
+            for name, mode in modes.items():
+                write(f"{top}/{name}")
+                os.chown(f"{top}/{name}", USER, USER)
+                os.chmod(f"{top}/{name}", mode)
+            os.chmod(top + "/shared", 0o1777)
+            must(["setfacl", "-m", "u:77:r--", top + "/listed"])
+            must(["setfacl", "-m", "d:u:78:rw-", top + "/team"])
+            show = ["getfacl", "-np", *(f"{top}/{name}" for name in modes if name != "shared/planted")]
+            before = must(show).out
+            report = sync(pg, "--endpoint", gateway.url, "s3://downloads/", destination, env=env)
+            expect(report, replaced=len(modes))
+            check(must(show).out == before, f"the permissions were\n{before}and are\n{must(show).out}")
+            planted = os.stat(top + "/shared/planted")
+            check((planted.st_uid, planted.st_mode & 0o7777) == (0, 0o600), f"a planted file has become {planted}")
+    finally:
+        gateway.stop()
 
 
 @contextlib.contextmanager
@@ -831,7 +884,7 @@ def run(context):
              (renamed_under_quota,), (private_directories,), (replaced_root,), (deleted_snapshot,),
              (replaced_subdirectory,), (overlapping_runs,), (overlapping_resume,), (default_retention,),
              (own_state,), (overlap,), (served_buckets,), (single_failures,), (wrong_destination,),
-             (reserved_names,), (interrupt_in_outage,)]
+             (reserved_names,), (own_settings,), (download_permissions,), (interrupt_in_outage,)]
     if not context.only or {"bucket", "removed_prefix", "outdated_upload"} & set(context.only):
         store = start_store(context.work)
         steps += [(bucket, store), (removed_prefix, store), (outdated_upload, store)]

@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "meta/acl.h"
+#include "meta/pin.h"
 #include "migrate/detail/run.h"
 
 namespace claudefs::migrate {
@@ -23,6 +24,11 @@ bool keeps_xattr(const Run& run, std::string_view name) {
          (name.starts_with("trusted.") || name.starts_with("security."));
 }
 
+// What ClaudeFS was told about an entry: an exemption from purges, a pin, or an object's version and tags.
+bool is_own_setting(std::string_view name) {
+  return name.starts_with("trusted.claudefs.") || name == meta::kPinXattr;
+}
+
 bool keeps_user(const Run& run, u32 uid) { return run.writer.uid == 0 || run.writer.uid == uid; }
 
 bool keeps_group(const Run& run, u32 gid) {
@@ -38,7 +44,8 @@ void add_xattr_changes(const Run& run, const Xattrs& wanted, const Xattrs& prese
       change.set.emplace(name, value);
   }
   for (const auto& [name, value] : present)
-    if (keeps_xattr(run, name) && !wanted.contains(name) && name != "security.selinux")  // cannot be removed
+    if (keeps_xattr(run, name) && !wanted.contains(name) && !is_own_setting(name) &&
+        name != "security.selinux")  // cannot be removed
       change.remove.push_back(name);
 }
 
@@ -54,10 +61,10 @@ Task<Result<void>> load_xattrs(Run& run, Folder& folder, Entry& entry) {
   co_return Result<void>();
 }
 
-meta::Inode initial_inode(const Run& run, const Entry& source) {
-  meta::Inode inode = source.inode;
-  inode.mode = source.is_directory() ? 0777 : 0666;
-  if (run.from_posix) inode.mode &= 0700;
+meta::Inode initial_inode(const Run& run, const Item& item) {
+  meta::Inode inode = item.source.inode;
+  inode.mode = item.source.is_directory() ? 0777 : 0666;
+  if (run.from_posix || item.replaced) inode.mode &= 0700;
   if (inode.type == FileType::symlink) inode.mode = 0777;
   return inode;
 }
@@ -91,6 +98,30 @@ Change difference(const Run& run, const Entry& source, const Entry& copy) {
   const bool may_lose_bits = change.uid || change.gid || change.set.contains(std::string(meta::kAccessAcl));
   if (wanted.type != FileType::symlink && (mode != present.mode || may_lose_bits)) change.mode = mode;
   return change;
+}
+
+Task<Result<void>> inherit_permissions(Run& run, Folder& folder, Entry old, Entry copy) {
+  const std::string acl(meta::kAccessAcl);
+  if (!old.xattrs) old.xattrs = co_await folder.read_xattrs(old);
+  if (!copy.xattrs) copy.xattrs = co_await folder.read_xattrs(copy);
+  // In a shared directory, anybody may have put a file there in order to own its successor.
+  bool is_planted = false;
+  if (old.inode.uid != copy.inode.uid) {
+    const Entry directory = co_await folder.stat(".");
+    is_planted = (directory.inode.mode & 01002) != 0 && old.inode.uid != directory.inode.uid;
+  }
+  Change change{.mode = static_cast<u16>(old.inode.mode & 0777)};
+  const bool has_acl = old.xattrs->contains(acl);
+  if (!is_planted && (old.inode.gid == copy.inode.gid || keeps_group(run, old.inode.gid))) {
+    if (old.inode.uid != copy.inode.uid && keeps_user(run, old.inode.uid)) change.uid = old.inode.uid;
+    if (old.inode.gid != copy.inode.gid) change.gid = old.inode.gid;
+    if (has_acl) change.set.emplace(acl, old.xattrs->at(acl));
+  } else {
+    const bool is_public = !has_acl && (old.inode.mode & 044) == 044;
+    change.mode = static_cast<u16>(old.inode.mode & (is_public ? 0755 : 0700));
+  }
+  if (change.set.empty() && copy.xattrs->contains(acl)) change.remove.push_back(acl);
+  co_return co_await folder.change(std::move(copy), std::move(change)).result();
 }
 
 // An ordinary user needs write permission for user.* attributes, and an ACL may take that away.

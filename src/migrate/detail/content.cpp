@@ -39,7 +39,7 @@ Task<Result<void>> take_over(Run& run, const Item& item, Entry partial, Transfer
   const u64 checkpoint = checkpoint_of(run, item.source, partial);
   if (checkpoint == 0) {
     co_await item.to->remove(partial);
-    transfer.writer = co_await item.to->create(partial.name, initial_inode(run, item.source));
+    transfer.writer = co_await item.to->create(partial.name, initial_inode(run, item));
     co_return Result<void>();
   }
   transfer.writer = co_await item.to->reopen(partial);
@@ -59,8 +59,7 @@ Task<bool> is_write_protected(Folder* folder, Entry file) {
 
 // Deals with what an interrupted run has left under `name`.
 Task<Result<void>> open_copy(Run& run, const Item& item, std::string& name, Transfer& transfer) {
-  Result<std::unique_ptr<Writer>> created =
-      co_await item.to->create(name, initial_inode(run, item.source)).result();
+  Result<std::unique_ptr<Writer>> created = co_await item.to->create(name, initial_inode(run, item)).result();
   if (created || created.error().code != Errc::exists || name == item.name) {
     transfer.writer = co_await std::move(created);
     co_return Result<void>();
@@ -123,7 +122,8 @@ Task<Result<void>> fill_copy(Run& run, const Item& item, std::string& name, bool
   copy.inode.modified.seconds = INT64_MIN;  // the writes have changed it
   Change change = difference(run, item.source, copy);
   if (transfer.has_checkpoint) change.remove.emplace_back(kCheckpointXattr);
-  co_await apply_change(*item.to, std::move(copy), std::move(change));
+  co_await apply_change(*item.to, copy, std::move(change));
+  if (item.replaced) co_await inherit_permissions(run, *item.to, *item.replaced, std::move(copy));
   if (durable) co_await transfer.writer->sync();
   co_return Result<void>();
 }

@@ -54,7 +54,7 @@ Task<Result<void>> check_own_partial(const Item& item, std::string name, InodeId
 
 Task<Result<InodeId>> copy_special(Run& run, const Item& item, std::string name) {
   if (name != item.name) co_await clear_partial(*item.to, name);
-  Entry copy = co_await item.to->make(std::move(name), initial_inode(run, item.source));
+  Entry copy = co_await item.to->make(std::move(name), initial_inode(run, item));
   co_await load_xattrs(run, *item.to, copy);
   co_await apply_change(*item.to, copy, difference(run, item.source, copy));
   co_return copy.inode.id;
@@ -106,6 +106,8 @@ Task<Result<InodeId>> sync_inode(Run& run, Item& item, std::optional<Entry> old)
     if (old && old->is_directory() && run.to_posix) co_await remove_tree(run, *item.to, *old, item.path);
     if (is_file) run.counts.copied_bytes += item.source.inode.size;
   } else {
+    const bool inherits = !run.from_posix && run.to_posix && old && old->inode.type == FileType::regular;
+    item.replaced = inherits ? old : std::nullopt;
     const bool in_place = !run.to_posix || (!old && !is_resumable(run, item.source));
     std::string name = in_place ? item.name : partial_name(item.name);
     auto step = is_file ? copy_file(run, item, name, old.has_value()) : copy_special(run, item, name);

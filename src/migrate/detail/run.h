@@ -22,7 +22,8 @@ struct Item {
   std::string name;  // in `to`
   std::string path;  // from the root of the transfer
   bool to_is_new = false;
-  bool copy_is_stale = false;  // although its size and time may say otherwise
+  bool copy_is_stale = false;     // although its size and time may say otherwise
+  std::optional<Entry> replaced;  // the file whose permissions a download takes
 };
 
 // A device and an inode number. Once the file is deleted, another one may get them.
@@ -139,10 +140,12 @@ Task<Result<bool>> write_probe(Run& run, Folder& folder, u64 bytes, Folder* watc
 // attributes.cpp
 bool has_same_time(meta::Time source, meta::Time copy);
 Task<Result<void>> load_xattrs(Run& run, Folder& folder, Entry& entry);
-// Closed to others until it is complete and has its owner. From a bucket: the usual mode.
-meta::Inode initial_inode(const Run& run, const Entry& source);
+// Closed to others until it is complete and has its owner. A new entry from a bucket has the usual mode.
+meta::Inode initial_inode(const Run& run, const Item& item);
 void count_losses(Run& run, const Entry& source);
 Change difference(const Run& run, const Entry& source, const Entry& copy);
+// An object has no permissions, so its copy gets those of the file that it replaces, or narrower ones.
+Task<Result<void>> inherit_permissions(Run& run, Folder& folder, Entry old, Entry copy);
 Task<Result<void>> apply_change(Folder& folder, Entry entry, Change change);
 
 // content.cpp

@@ -66,7 +66,7 @@ Task<Result<Prepared>> prepare_directory(Run& run, const Item& item) {
       const Result<void> removed = co_await item.to->remove(*copy).result();
       if (!removed && run.options.shards == 1) co_return fail(removed.error());
     }
-    Result<Entry> made = co_await item.to->make(item.name, initial_inode(run, item.source)).result();
+    Result<Entry> made = co_await item.to->make(item.name, initial_inode(run, item)).result();
     prepared.is_new = made && run.to_posix;
     if (!made && made.error().code == Errc::exists) made = co_await item.to->stat(item.name).result();
     prepared.folder = co_await item.to->open(co_await std::move(made));
