@@ -2,6 +2,7 @@
 
     hold PATH open|flock|fcntl shared|exclusive START LENGTH    prints `held` and waits for its end, or prints `busy`
     store PATH OFFSET TEXT [COMMAND...]                         stores to a shared mapping, runs the command, and syncs
+    overwrite PATH SOURCE                                       copies a file into a shared mapping, and syncs
     reread PATH r|r+ read|fstat COMMAND...                      reads, runs the command, and prints what it reads then
     append a|a+ SIZE COUNT PATH...                              appends records through all paths at once
     turns flock|fcntl close|unlock ROUNDS PATH...               locks each path in turn, and prints the refusals
@@ -42,6 +43,12 @@ def store(path, offset, text, *command):
         mapping.write(text.encode())
         if command:
             subprocess.run(command, check=True)
+        mapping.flush()
+
+
+def overwrite(path, source):
+    with open(source, "rb") as new, open(path, "r+b") as file, mmap.mmap(file.fileno(), 0) as mapping:
+        mapping.write(new.read())
         mapping.flush()
 
 
@@ -137,4 +144,5 @@ def crowd(directory, rounds, users, *names):
 
 
 if __name__ == "__main__":
-    {call.__name__: call for call in (hold, store, reread, append, turns, make, crowd)}[sys.argv[1]](*sys.argv[2:])
+    CALLS = (hold, store, overwrite, reread, append, turns, make, crowd)
+    {call.__name__: call for call in CALLS}[sys.argv[1]](*sys.argv[2:])

@@ -44,7 +44,7 @@ class Action:
     name: str
     function: Callable
     weight: float
-    when_full: bool  # the manual promises that it works on a full cluster
+    when_full: bool  # the manual says what it does on a full cluster
 
 
 class Feature:

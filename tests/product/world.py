@@ -25,6 +25,7 @@ BUDGET = 330 << 20  # for the live files of a world, since each check reads them
 # Inline, in one chunk and in several. There are few contents, so that volumes share data and sizes coincide.
 SIZES, VARIANTS = (0, 100, 100, 3000, 40_000, 40_000, 40_000, 300_000, 1_300_000), 3
 QUOTA_ERROR = re.compile(r"quota.?exceeded", re.I)
+SPACE_ERROR = re.compile(r"no space left", re.I)
 CALLS = (sys.executable, str(Path(__file__).with_name("calls.py")))
 
 
@@ -139,17 +140,19 @@ class World:
         require(done.code != 0, ACCESS, f"`{operation}` is not refused", shlex.join(done.argv))
         require(done.err.strip() or done.out.strip(), TRUTH, f"`{operation}` fails silently", shlex.join(done.argv))
 
-    def judge(self, volume, what, error, is_permitted):
+    def judge(self, volume, what, error, is_permitted, needs_space=False):
         """Returns whether the call took effect. Under a limit, any call may find the rest reserved by another mount."""
         require(error or is_permitted, ACCESS, f"{what} succeeds without the right", self.transcript[-1])
-        is_excused = error and volume.is_limited and QUOTA_ERROR.search(error)
+        is_excused = error and (volume.is_limited and QUOTA_ERROR.search(error)
+                                or needs_space and self.is_full and SPACE_ERROR.search(error))
         require(not error or not is_permitted or is_excused, TRUTH, f"{what} fails without a cause", error)
         return not error
 
-    def call(self, volume, user, is_permitted, *argv):
+    def call(self, volume, user, is_permitted, *argv, needs_space=False):
         """Runs a program on files, and judges its outcome."""
         done = self.run(*argv, user=user)
-        return self.judge(volume, argv[0], done.code and (done.err.strip() or f"exit status {done.code}"), is_permitted)
+        error = done.code and (done.err.strip() or f"exit status {done.code}")
+        return self.judge(volume, argv[0], error, is_permitted, needs_space)
 
     def pick_data(self, pick):
         """Returns a local file and its content."""

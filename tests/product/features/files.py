@@ -49,9 +49,13 @@ def is_mixture(seen, new, old):
 
 
 def store(world, volume, user, is_permitted, path, data, *argv):
-    """Runs a program that gives a file this content. At a quota, it may get only part of the way."""
+    """Runs a program that gives a file this content. Without room, it may get only part of the way."""
     node = volume.root.find(path)
-    if not world.call(volume, user, is_permitted, *argv):
+    if world.is_full:
+        assume(len(world.sites) == 1)  # replication would wait for space too
+        for each in world.volumes:
+            each.doubt_trash()
+    if not world.call(volume, user, is_permitted, *argv, needs_space=True):
         if not is_permitted or (seen := content_after_failure(world, volume, path)) is None:
             return
         require(is_mixture(seen, data, node.data if node else b""), CONTENT, "a failed write leaves other bytes",
@@ -69,7 +73,7 @@ def mkdir(world, pick):
         root.create(user, path, DIRECTORY)
 
 
-@feature.action(10)
+@feature.action(10, when_full=True)
 def write(world, pick):
     volume, root, at = place(world, pick)
     path = pick(volume.free_paths(FILE_NAMES) + root.paths(FILE))
@@ -80,7 +84,7 @@ def write(world, pick):
           "dd", f"if={source}", f"of={at(path)}", "bs=1M", "conv=" + ",".join(flags))
 
 
-@feature.action(4)
+@feature.action(4, when_full=True)
 def edit(world, pick):
     volume, root, at = place(world, pick)
     path = pick(root.paths(FILE))

@@ -1,11 +1,16 @@
-"""A site fills up (docs/recovery.md, "The cluster is full"). Only actions marked `when_full` go on, and must work.
-Once the ballast is deleted, half as much must fit again."""
+"""A site fills up (docs/recovery.md, "The cluster is full"). Only actions marked `when_full` go on. They must work,
+except that writes may lack space. Once the ballast is deleted, half as much must fit again."""
 import os
 
 from product.feature import Feature, assume
+from product.features.files import store
+from product.model.tree import FILE
+from product.model.users import ROOT
 from product.violation import SPACE, eventually, require
+from product.world import CALLS
 
 feature = Feature(__name__)
+feature.habit(1, "full.fill", "full.overwrite_mapped", "files.edit")
 
 
 def write_ballast(world, site, *count):
@@ -22,10 +27,22 @@ def fill(world, pick):
         world.commit(volume)
     done = write_ballast(world, site)
     require("No space left" in done.err, SPACE, "a full cluster gives another error", done.err)
+    world.run("dd", "if=/dev/urandom", f"of={site.mount}/ballast", "bs=20K", "oflag=sync,append", "conv=notrunc")
     world.state[feature.name], world.is_full = site, True
     site.strained.add("full")
     for volume in world.volumes:
         volume.doubt_trash()
+
+
+@feature.action(1, when_full=True)
+def overwrite_mapped(world, pick):
+    """The stores of `mappings` are so small that they still fit."""
+    volume = world.pick_volume(pick)
+    path = pick(volume.root.paths(FILE))
+    node, (source, data) = volume.root.find(path), world.pick_data(pick)
+    assume(world.is_full and 0 < len(data) <= len(node.data))
+    store(world, volume, ROOT, not node.protection, path, data + node.data[len(data):],
+          *CALLS, "overwrite", volume.at(path), source)
 
 
 @feature.action(1, when_full=True)

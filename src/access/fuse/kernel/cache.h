@@ -171,6 +171,7 @@ class KernelCache final : public client::ExternalCache {
   Task<void> freeze(InodeId inode, meta::ByteRange range);
   Task<void> keep_chunks(std::weak_ptr<WrittenFile> file);
   Task<std::optional<Buffer>> base_of(std::shared_ptr<WrittenFile> file, u64 offset, Buffer data);
+  Task<Result<void>> write_pages(Transfer at, Buffer data);
   // inheritance.cpp
   enum class RecordFloor : bool { if_lower, always };
   void record(InodeId inode, RecordFloor floor = RecordFloor::if_lower);

@@ -105,7 +105,14 @@ Task<std::optional<Buffer>> KernelCache::base_of(std::shared_ptr<WrittenFile> fi
   co_return at == data.size() ? std::optional(std::move(base)) : std::nullopt;
 }
 
+// After a failure, Linux keeps the pages as clean ones, although the file lacks their stores.
 Task<Result<void>> KernelCache::write_back(Transfer at, Buffer data) {
+  Result<void> done = co_await write_pages(at, std::move(data)).result();
+  if (!done) mark_stale(at.inode);
+  co_return done;
+}
+
+Task<Result<void>> KernelCache::write_pages(Transfer at, Buffer data) {
   const Pinned known(*this, at.inode);
   const std::shared_ptr<WrittenFile> file = known->written;
   client::CachedWrite write{at.handle, at.offset, data};
