@@ -64,7 +64,7 @@ struct ShardWrite {  // payload: the shard
 };
 struct ReserveSpaceReply {
   u64 bytes = 0;              // the whole reservation; less than `min_bytes` is a refusal
-  bool is_full = false;       // `min_bytes` would not fit even without any reservations
+  bool is_full = false;       // `min_bytes`, or one byte, would not fit even without any reservations
   bool is_contended = false;  // a writer waits for space that others have reserved
   static auto fields(auto& self) { return field_list(self.bytes, self.is_full, self.is_contended); }
 };

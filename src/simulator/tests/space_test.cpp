@@ -177,6 +177,26 @@ TEST_P(CrowdedSpace, many_clients_fill_the_cluster_and_no_accepted_write_is_lost
   EXPECT_TRUE(alerts_full());
 }
 
+// Such records are stored inline, and take space on the nodes only when the servers make chunks of them.
+Task<Result<void>> sync_records(client::FileSystem* files, runtime::Env* env, u64 bytes) {
+  constexpr u64 kRecordBytes = 16_KiB;
+  const client::NewNode node{.parent = meta::kRootInode, .name = "log", .mode = 0644};
+  const HandleId handle = (co_await files->create_file(node, {.write = true})).handle;
+  for (u64 offset = 0; offset < bytes; offset += kRecordBytes) {
+    co_await files->write(handle, offset, content_of(std::to_string(offset)).slice(0, kRecordBytes));
+    const Result<void> synced = co_await files->fsync(handle).result();
+    EXPECT_TRUE(synced);
+    co_await env->executor().sleep(10ms);
+  }
+  co_return Result<void>();
+}
+
+TEST_F(Space, a_writer_of_small_synced_records_is_stopped_too) {
+  const u64 capacity = run(files().usage()).value().free_bytes;
+  const Result<void> done = run(sync_records(&files(), machines.back().node, 3 * capacity));
+  EXPECT_EQ(done ? Errc::ok : done.error().code, Errc::no_space);
+}
+
 // Logs into a new file until the mount crashes or the cluster is full.
 Task<void> trickle(client::FileSystem* files, runtime::Env* env, std::string name) {
   const client::NewNode node{.parent = meta::kRootInode, .name = name, .mode = 0644};

@@ -92,7 +92,7 @@ ReserveSpaceReply SpaceLedger::reserve(Writer writer, const ReserveSpace& reques
   shared_->reserved += bytes;
   if (request.min_bytes != 0) shared_->writers_until = env_.now() + kDemandLasts;
   if (request.is_blocked && bytes < request.min_bytes) shared_->blocked_until = env_.now() + kDemandLasts;
-  const bool is_full = free_bytes() < request.min_bytes;
+  const bool is_full = free_bytes() < std::max<u64>(request.min_bytes, 1);
   if (bytes < request.min_bytes && !is_full) shared_->contended_until = env_.now() + kContentionLasts;
   return {bytes, is_full, env_.now() < shared_->contended_until};
 }

@@ -172,10 +172,15 @@ Task<void> SpaceReservation::send(NodeId node, ReserveSpace request, i64 stored,
   grant.in_flight = false;
   grant.is_contended = reply && reply->message.is_contended;
   if (reply && request.max_bytes != 0) {
-    grant.limit = stored + static_cast<i64>(reply->message.bytes / kReservedPerByte);
+    const auto limit_with = [stored](u64 bytes) {
+      return stored + static_cast<i64>(bytes / kReservedPerByte);
+    };
+    const i64 granted = limit_with(reply->message.bytes);
+    // A full node leaves a writer its reservation. Inline data never uses that up, so it would last for ever.
+    grant.limit = reply->message.is_full ? std::min(granted, std::max(grant.limit, stored)) : granted;
     grant.valid_until = sent + ReserveSpace::kLifetime / 2;
     grant.is_full = reply->message.is_full;
-    if (reply->message.bytes < request.min_bytes) grant.refused_in = round;
+    if (grant.limit < limit_with(request.min_bytes)) grant.refused_in = round;
     if (covers(0)) unknown_until_ = {};
   }
   answered_.notify_all();
