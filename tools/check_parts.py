@@ -42,7 +42,7 @@ LONG_TESTS = ":".join([
     "LargeCluster.space_is_reclaimed*", "Homes/DataDisks.a_server_goes_on_without_one/1", "ManySnapshots.ten_thousand*",
 ])
 GATE_MUTANTS = ["client_fsync_returns_early", "invalidate_skipped", "client_relies_on_size_reply"]
-PRODUCT_SEEDS = [1, 2, 3]  # add each seed that has found a fault
+PRODUCT_SEEDS = [1, 2, 3]  # runs that have found a fault are in tests/product/found
 
 
 def replay_corpora(preset: str) -> str:
