@@ -8,7 +8,9 @@
 #include <string>
 #include <vector>
 
+#include "client/site_identity.h"
 #include "meta/operations.h"
+#include "migrate/filter.h"
 #include "runtime/env.h"
 
 namespace claudefs::migrate {
@@ -98,6 +100,17 @@ class Folder {
   virtual Task<Result<void>> remove(Entry entry) = 0;
 };
 
+// A part of one side that lies in a ClaudeFS volume. Paths of directories end with a slash.
+struct VolumeTree {
+  client::SiteIdentity site;
+  std::string device;  // of a mount
+  std::string prefix;  // its place in the side; empty: it is the side's root
+  std::string path;    // in the volume
+  // The highest directory of the volume that the side can reach, and its path there. May be null.
+  std::unique_ptr<Folder> top;
+  std::string top_path = "/";
+};
+
 class Endpoint {
  public:
   virtual ~Endpoint() = default;
@@ -107,6 +120,11 @@ class Endpoint {
   virtual meta::Caller caller() const = 0;
   // False for a bucket: it has only files, which have a size and the time of their upload, and appear whole.
   virtual bool is_posix() const { return true; }
+  // Those of the entry `name` in `directory`, which need not exist, or with an empty name of the directory.
+  virtual Task<std::vector<VolumeTree>> volume_trees(std::string /*directory*/, std::string /*name*/,
+                                                     const Filter&) {
+    co_return std::vector<VolumeTree>();
+  }
 };
 
 }  // namespace claudefs::migrate

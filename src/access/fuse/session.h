@@ -83,6 +83,8 @@ struct SessionOptions {
   std::function<std::unique_ptr<MountCaller>(std::vector<std::string> names)> walk_to;
   // Awaited when umount(8) is about to unmount without its helper. May be empty.
   std::function<runtime::Task<Result<void>>()> before_unmount;
+  // Returns the value of client::kSiteXattr. Empty: there is no such attribute.
+  std::function<runtime::Task<Buffer>()> describe_site;
   // Told of each operation that a program has waited for. Must be quick. May be empty.
   std::function<void(const client::OperationSample&)> on_operation;
   // Returns nullptr unless this request is to be traced. Must be quick. May be empty.

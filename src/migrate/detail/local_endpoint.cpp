@@ -5,6 +5,7 @@
 #include <filesystem>
 
 #include "migrate/detail/local_calls.h"
+#include "migrate/detail/local_mounts.h"
 #include "migrate/endpoints.h"
 
 namespace claudefs::migrate {
@@ -128,6 +129,17 @@ class LocalEndpoint final : public Endpoint {
     });
   }
   meta::Caller caller() const override { return bootstrap::process_caller(); }
+  Task<std::vector<VolumeTree>> volume_trees(std::string directory, std::string name,
+                                             const Filter& filter) override {
+    auto mounted = co_await blocking(env_, [&] { return find_mounted_volumes(directory, name, filter); });
+    std::vector<VolumeTree> trees;
+    LocalEndpoint other(env_, false);  // because open() changes the root
+    for (auto& [tree, point] : mounted) {
+      if (Result<std::unique_ptr<Folder>> top = co_await other.open(point, false)) tree.top = std::move(*top);
+      trees.push_back(std::move(tree));
+    }
+    co_return trees;
+  }
 
  private:
   runtime::Env& env_;

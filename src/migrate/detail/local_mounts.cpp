@@ -1,5 +1,7 @@
 #include "migrate/detail/local_mounts.h"
 
+#include <sys/xattr.h>
+
 #include <charconv>
 #include <filesystem>
 #include <fstream>
@@ -64,6 +66,25 @@ Result<void> check_volume_mounts(const std::vector<MountedTree>& trees, const st
   return {};
 }
 
+std::vector<MountedTree> read_mount_table() {
+  std::ostringstream text;
+  text << std::ifstream("/proc/self/mountinfo").rdbuf();
+  return parse_mount_table(text.view());
+}
+
+// A mount of an earlier release lacks the attribute, so only its source names the volume.
+client::SiteIdentity site_of(const MountedTree& mount) {
+  std::string value(4_KiB, '\0');
+  if (const ssize_t size = ::getxattr(mount.point.c_str(), client::kSiteXattr, value.data(), value.size());
+      size >= 0) {
+    value.resize(static_cast<std::size_t>(size));
+    if (auto site = wire::decode<client::SiteIdentity>(as_bytes(value))) return std::move(*site);
+  }
+  const std::size_t slash = std::min(mount.source.find('/'), mount.source.size());
+  if (mount.source.find(':') >= slash) return {};
+  return {slash + 1 < mount.source.size() ? mount.source.substr(slash + 1) : meta::kDefaultVolumeName};
+}
+
 }  // namespace
 
 std::vector<MountedTree> parse_mount_table(std::string_view mountinfo) {
@@ -71,9 +92,11 @@ std::vector<MountedTree> parse_mount_table(std::string_view mountinfo) {
   std::istringstream lines{std::string(mountinfo)};
   for (std::string line; std::getline(lines, line);) {
     std::string id, parent, device, root, point;
-    if (std::istringstream(line) >> id >> parent >> device >> root >> point)
-      table.push_back({device, unescaped_mount_path(root), unescaped_mount_path(point),
-                       line.contains(" - fuse.claudefs ")});
+    if (!(std::istringstream(line) >> id >> parent >> device >> root >> point)) continue;
+    constexpr std::string_view kType = " - fuse.claudefs ";
+    const std::size_t type = line.find(kType);
+    table.push_back({device, unescaped_mount_path(root), unescaped_mount_path(point), type != line.npos});
+    if (type != line.npos) std::istringstream(line.substr(type + kType.size())) >> table.back().source;
   }
   return table;
 }
@@ -109,9 +132,7 @@ Task<Result<void>> check_local_mounts(runtime::Env& env, std::string source, Loc
     std::error_code missing;  // then nothing is deleted
     const std::string from = with_final_slash(fs::canonical(source, missing));
     if (missing) return {};
-    std::ostringstream text;
-    text << std::ifstream("/proc/self/mountinfo").rdbuf();
-    const std::vector<MountedTree> table = parse_mount_table(text.view());
+    const std::vector<MountedTree> table = read_mount_table();
     const fs::path copy = fs::path(destination.path) / top;
     if (destination.kind == Location::Kind::volume)
       return check_volume_mounts(trees_of(table, from, top, *filter),
@@ -120,6 +141,32 @@ Task<Result<void>> check_local_mounts(runtime::Env& env, std::string source, Loc
     if (missing) return {};
     return check_mounts(table, from, to, top, *filter);
   });
+}
+
+std::vector<std::pair<VolumeTree, std::string>> find_mounted_volumes(const std::string& directory,
+                                                                     const std::string& name,
+                                                                     const Filter& filter) {
+  std::error_code missing;
+  const std::string root = with_final_slash(std::filesystem::canonical(directory, missing) / name);
+  if (missing) return {};
+  const std::vector<MountedTree> table = read_mount_table();
+  std::vector<MountedTree> mounts = trees_of(table, root, name, filter);
+  const std::string own_path = std::exchange(mounts.front(), {}).root;
+  for (const MountedTree& mount : table)
+    if (root.starts_with(mount.point) && mount.point.size() >= mounts.front().point.size())
+      mounts.front() = mount;
+  std::vector<std::pair<VolumeTree, std::string>> found;
+  for (const MountedTree& mount : mounts) {
+    if (!mount.is_claudefs) continue;
+    const bool is_own = &mount == &mounts.front();
+    found.emplace_back(VolumeTree{.site = site_of(mount),
+                                  .device = mount.device,
+                                  .prefix = is_own ? "" : mount.point.substr(root.size()),
+                                  .path = is_own ? own_path : mount.root,
+                                  .top_path = mount.root},
+                       mount.point);
+  }
+  return found;
 }
 
 }  // namespace claudefs::migrate

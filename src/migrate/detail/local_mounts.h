@@ -13,6 +13,7 @@ struct MountedTree {
   std::string root;  // within its file system
   std::string point;
   bool is_claudefs = false;
+  std::string source;  // of ClaudeFS: HOST:PORT[/VOLUME], or what the option fsname says
 };
 std::vector<MountedTree> parse_mount_table(std::string_view mountinfo);  // skips malformed lines
 
@@ -24,5 +25,10 @@ Result<void> check_mounts(const std::vector<MountedTree>& table, const std::stri
 // say which volume a mount shows, so for a destination in a volume, the same path in any volume counts.
 Task<Result<void>> check_local_mounts(runtime::Env& env, std::string source, Location destination,
                                       const Filter* filter);
+
+// Endpoint::volume_trees for this machine. In place of VolumeTree::top, it gives the mount point. It blocks.
+std::vector<std::pair<VolumeTree, std::string>> find_mounted_volumes(const std::string& directory,
+                                                                     const std::string& name,
+                                                                     const Filter& filter);
 
 }  // namespace claudefs::migrate

@@ -13,6 +13,7 @@ inline constexpr std::string_view kPartialPrefix = ".claudefs-sync-";
 // The S3 gateway hides names that begin with ".claudefs-".
 inline constexpr std::string_view kProbePrefix = ".claudefs_sync_probe-";
 inline constexpr std::string_view kCheckpointXattr = "user.claudefs.sync";
+inline constexpr std::size_t kWalkedPathMax = 65'536;  // ends a cycle of bind mounts
 
 // A source entry and its place on the other side.
 struct Item {
@@ -55,6 +56,21 @@ struct LinkGroup {
   u32 names_seen = 0;
 };
 
+// Parts of the two sides that may be sites of one volume.
+struct SitePair {
+  const VolumeTree *from, *to;
+  bool is_paired;  // false: neither side can tell
+};
+
+struct Replicas {
+  runtime::Mutex scanning;
+  std::vector<VolumeTree> source, destination;
+  std::vector<SitePair> pairs;
+  std::string root_path;
+  std::optional<Result<void>> scanned;  // the source, for `marks`; only when they are needed
+  std::vector<u64> marks;
+};
+
 struct Run {
   Run(runtime::Env& env, Endpoint& source, Endpoint& destination, SyncOptions options, Progress& progress);
 
@@ -89,6 +105,7 @@ struct Run {
   std::vector<Entry> source_samples;  // some of its entries, if a bucket may show it under another name
   FolderPtr destination_directory;    // that of `destination_root`
   std::string destination_name;       // its last component
+  Replicas replicas{runtime::Mutex(env.executor())};
   runtime::Mutex diagnosing{env.executor()};
   runtime::Pacer pacer{std::chrono::milliseconds(100)};
   runtime::Instant space_expected_until{};  // from --delete-before
@@ -136,6 +153,14 @@ Task<Result<bool>> is_source_directory(Run& run, Entry directory, Folder& opened
 Task<Result<bool>> is_destination_directory(Run& run, Entry directory, Folder& opened);
 // Writes a temporary file of this size, and returns whether `watched`, which may be null, shows it too.
 Task<Result<bool>> write_probe(Run& run, Folder& folder, u64 bytes, Folder* watched);
+
+// replicas.cpp
+// The directories are those that were opened for `root`.
+Task<void> find_replicas(Run& run, Item root, std::string source_directory, Side destination);
+// Fails if this path of the destination is that of the source at another site, or lies in it.
+Result<void> check_outside_replica(const Run& run, const std::string& path);
+// Fails unless the deletion of this entry of the destination leaves the source whole at its own site.
+Task<Result<void>> check_not_replica(Run& run, Entry entry, std::string path);
 
 // attributes.cpp
 bool has_same_time(meta::Time source, meta::Time copy);

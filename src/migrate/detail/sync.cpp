@@ -43,7 +43,8 @@ Task<Result<void>> open_source(Side source, Roots& roots) {
   co_return Result<void>();
 }
 
-Task<Result<void>> open_destination(Run& run, Side destination, Roots& roots) {
+// Leaves the path of the opened directory in `destination`.
+Task<Result<void>> open_destination(Run& run, Side& destination, Roots& roots) {
   Result<FolderPtr> opened = co_await destination.endpoint->open(destination.path, false).result();
   const bool is_missing = !opened && opened.error().code == Errc::not_found;
   const Place place = place_of(destination.path);
@@ -125,10 +126,12 @@ Task<Result<void>> sync(runtime::Env& env, Side source, Side destination, SyncOp
   Roots roots;
   if (const Result<void> opened = co_await open_source(source, roots).result(); !opened)
     co_return fail(of_side("source", source.path, opened.error()));
-  if (const Result<void> opened = co_await open_destination(run, destination, roots).result(); !opened)
+  Side directory = destination;
+  if (const Result<void> opened = co_await open_destination(run, directory, roots).result(); !opened)
     co_return fail(of_side("destination", destination.path, opened.error()));
   roots.item.to = roots.to.get();
   run.destination_name = roots.item.name == "." ? last_component(destination.path) : roots.item.name;
+  co_await find_replicas(run, roots.item, place_of(source.path).directory, directory);
   co_await run_passes(run, roots.item);
   Result<void> durable;
   if (!run.options.dry_run) durable = co_await destination.endpoint->sync().result();

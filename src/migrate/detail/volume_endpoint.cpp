@@ -1,6 +1,9 @@
 #include <fcntl.h>
 
+#include <ranges>
+
 #include "access/path/tree.h"
+#include "client/directory_paths.h"
 #include "meta/acl.h"
 #include "migrate/endpoints.h"
 
@@ -244,8 +247,33 @@ class VolumeEndpoint final : public Endpoint {
     co_return fail(Errc::io_error, "changes were lost with an expired session; run again");
   }
   meta::Caller caller() const override { return volume_.caller; }
+  Task<std::vector<VolumeTree>> volume_trees(std::string directory, std::string name,
+                                             const Filter&) override {
+    std::vector<VolumeTree> trees(1);
+    VolumeTree& tree = trees.front();
+    tree.site = co_await client::identify_site(volume_.connection.mount());
+    if (tree.site.is_paired == false) co_return trees;
+    tree.path = co_await path_without_links(directory);
+    if (!name.empty()) tree.path += name + "/";
+    if (Result<std::unique_ptr<Folder>> top = co_await open("/", false)) tree.top = std::move(*top);
+    co_return trees;
+  }
 
  private:
+  // With a final slash. If the ancestors cannot be listed, it is the path as given.
+  Task<std::string> path_without_links(std::string directory) {
+    std::string given = "/";
+    for (const auto part : std::views::split(directory, '/'))
+      if (!part.empty() && std::string_view(part) != ".") given.append(std::string_view(part)).push_back('/');
+    const Result<meta::Inode> meant = co_await volume_.tree.stat(directory, volume_.caller);
+    const Result<meta::Inode> direct = co_await volume_.files.resolve(given, volume_.caller);
+    if (!meant || (direct && direct->id == meant->id)) co_return given;
+    client::DirectoryPaths paths(volume_.files);
+    const Result<std::string> found = co_await paths.path_of(meant->id);
+    if (!found) co_return given;
+    co_return *found == "/" ? *found : *found + "/";
+  }
+
   Volume volume_;
 };
 

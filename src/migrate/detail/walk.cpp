@@ -6,8 +6,7 @@
 namespace claudefs::migrate {
 namespace {
 
-constexpr std::size_t kWalkedPathMax = 65'536;  // ends a cycle of bind mounts
-constexpr int kCopyAttempts = 3;                // of a file that keeps changing
+constexpr int kCopyAttempts = 3;  // of a file that keeps changing
 
 u64 size_of(const Entry& entry) { return entry.inode.type == FileType::regular ? entry.inode.size : 0; }
 
@@ -47,6 +46,7 @@ Task<Result<Prepared>> prepare_directory(Run& run, const Item& item) {
   std::optional<Entry> copy = co_await find_copy(item);
   if (copy && copy->is_directory()) {
     if (run.is_below_root(item)) co_await check_not_source(run, *item.to, *copy);
+    if (run.is_below_root(item)) co_await check_outside_replica(run, item.path);
     co_await load_xattrs(run, *item.to, *copy);
     Change change = difference(run, item.source, *copy);
     if (run.options.shards > 1) change.accessed = change.modified = std::nullopt;  // other shards are at work

@@ -1,6 +1,7 @@
 #include <sys/xattr.h>
 
 #include "access/fuse/verbs/verbs.h"
+#include "client/site_identity.h"
 #include "meta/acl.h"
 #include "meta/retention.h"
 
@@ -56,6 +57,10 @@ Task<Result<Reply>> setxattr(Context& context, Request request) {
 }
 
 Task<Result<Reply>> getxattr(Context& context, Request request) {
+  if (request.names[0] == client::kSiteXattr && context.options.describe_site) {
+    Buffer site = co_await context.options.describe_site();
+    co_return sized(request.as<fuse_getxattr_in>().size, std::move(site));
+  }
   if (!is_supported(request.names[0])) co_return fail(Errc::unsupported, request.names[0]);
   if (surely_has_none(context, request.node(), request.names[0])) co_return fail(Errc::no_data);
   client::Caller caller = caller_of(context, request);

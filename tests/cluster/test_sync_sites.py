@@ -1,0 +1,230 @@
+"""`sync --delete` between the sites of one volume keeps its source, and still deletes what is unrelated to it."""
+import contextlib
+import os
+import shutil
+from pathlib import Path
+from types import SimpleNamespace
+from unittest import mock
+
+from lib import Playground, Skip, call, check, claudefs, clean_environment, enter_own_mounts, must, noise, release
+from site_tools import await_recovery_point, wait_for_sync
+from snapshot_tools import admin
+
+SCENARIO = {"area": "sites", "limit": 900, "gate": False}
+
+
+def start(work, *names):
+    return [Playground(work, name, nodes=1, size="1GiB").up() for name in names]
+
+
+def pair(one, other, *more):
+    token = admin(other, "site", "token").out
+    admin(one, "site", "pair", "--with", other.address(1), "--token", token, "--volume", "default", *more)
+
+
+def fill(top):
+    for name in ("one", "two", "sub/three", "sub/four"):
+        path = Path(top, name)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(noise(str(path), 100))
+    return content(top)
+
+
+def content(top):
+    return {str(path.relative_to(top)): path.read_bytes() for path in Path(top).rglob("*") if path.is_file()}
+
+
+def sync(pg, *arguments):
+    """A `claudefs://` location is in the cluster `pg`."""
+    return call([claudefs(), "sync", "--cluster", pg.cluster_file, *arguments], 120, env=clean_environment(pg.work))
+
+
+def check_kept(done, source, files):
+    now = content(source)
+    check(now == files, f"after {done.argv[4:]}, the source has {sorted(now)}, not {sorted(files)}\n{done.err}")
+    check(done.code == 3 and "another site" in done.err, f"{done.argv[4:]}: exit {done.code}\n{done.err}")
+
+
+def check_mirrored(done, source, copy):
+    check(done.code == 0, f"{done.argv[4:]}: exit {done.code}\n{done.err}")
+    check(content(source) == content(copy), f"after {done.argv[4:]}, the copy has {sorted(content(copy))}")
+
+
+@contextlib.contextmanager
+def paused(*sites):
+    wait_for_sync(*sites)
+    admin(sites[0], "site", "pause")
+    yield
+    admin(sites[0], "site", "resume")
+    wait_for_sync(*sites)
+
+
+@contextlib.contextmanager
+def bound(directory, point):
+    os.makedirs(point, exist_ok=True)
+    must(["mount", "--bind", directory, point])
+    try:
+        yield point
+    finally:
+        must(["umount", point])
+
+
+def move_up(sites, top, option="--delete-before", *, cluster=None, source=None, destination=None):
+    """From TOP/in at the last site to TOP at the first."""
+    here, there = Path(sites[0].mount, top), Path(sites[-1].mount, top)
+    files = fill(here / "in")
+    (here / "extra").write_text("extra")
+    wait_for_sync(*sites, *reversed(sites))
+    done = sync(cluster or sites[0], option, source or f"{there}/in/", destination or here)
+    wait_for_sync(*sites)
+    check_kept(done, there / "in", files)
+    return here, files
+
+
+def renamed_in_source(a, b, top):
+    files = fill(f"{a.mount}/{top}/old")
+    with paused(a, b):
+        os.rename(f"{b.mount}/{top}/old", f"{b.mount}/{top}-new")
+        done = sync(a, "--delete-before", f"{b.mount}/{top}-new/", f"{a.mount}/{top}")
+    check_kept(done, f"{b.mount}/{top}-new", files)
+
+
+def mirror_twice(one, other, source, copy):
+    """The renamed directory has the same files as the one that must be deleted."""
+    source, copy = Path(one.mount, source), Path(other.mount, copy)
+    fill(source)
+    check_mirrored(sync(one, "--delete", f"{source}/", copy), source, copy)
+    yield
+    (source / "sub").rename(source / "renamed")
+    (source / "one").unlink()
+    check_mirrored(sync(one, "--delete-before", f"{source}/", copy), source, copy)
+
+
+def two_sites(work):
+    sites = a, b = start(work, "a", "b")
+    pair(a, b)
+    here, files = move_up(sites, "before")
+    check(content(here) == files | {f"in/{name}": data for name, data in files.items()}, f"{sorted(content(here))}")
+    move_up(sites, "after", "--delete")
+    os.symlink("linked", f"{a.mount}/link")
+    move_up(sites, "linked", destination="claudefs://default/link")
+    move_up(sites, "direct", cluster=b, source="claudefs://default/direct/in/")
+
+    fill(f"{a.mount}/nested/in/in")
+    Path(a.mount, "nested/in/one").write_text("would be overwritten")
+    wait_for_sync(*sites)
+    files = content(f"{b.mount}/nested/in")
+    done = sync(a, f"{b.mount}/nested/in/", f"{a.mount}/nested")
+    wait_for_sync(*sites)
+    check_kept(done, f"{b.mount}/nested/in", files)
+
+    renamed_in_source(a, b, "moved")
+    files = fill(f"{a.mount}/away")
+    os.mkdir(f"{a.mount}/target")
+    with paused(a, b):
+        os.rename(f"{a.mount}/away", f"{a.mount}/target/here")
+        done = sync(a, "--delete-before", f"{b.mount}/away/", f"{a.mount}/target")
+    check_kept(done, f"{b.mount}/target/here", files)
+    files = fill(f"{a.mount}/same/old")
+    with paused(a, b):
+        os.rename(f"{b.mount}/same/old", f"{b.mount}/same/new")
+        done = sync(a, "--delete-before", "--dry-run", f"{b.mount}/same/", f"{a.mount}/same")
+    check_kept(done, f"{b.mount}/same/new", files)
+
+    for _ in mirror_twice(b, a, "data", "mirror"):
+        wait_for_sync(*sites)
+    for _ in mirror_twice(a, a, "local", "local-mirror"):
+        pass
+    admin(b, "snapshot", "create", "default@kept")
+    wait_for_sync(*sites)
+    shutil.copytree(f"{a.mount}/data/renamed", f"{a.mount}/data/extra")
+    kept = f"{b.mount}/.snapshots/kept/data"
+    check_mirrored(sync(a, "--delete", f"{kept}/", f"{a.mount}/data"), kept, f"{a.mount}/data")
+    for pg in sites:
+        pg.destroy()
+
+
+def subdirectory_mounts(work):
+    if os.geteuid() != 0:
+        raise Skip("needs root, for bind mounts")
+    enter_own_mounts()
+    sites = a, b = start(work, "bound-a", "bound-b")
+    pair(a, b)
+    for name in ("top/in", "data", "mirror"):
+        os.makedirs(f"{a.mount}/{name}")
+    wait_for_sync(*sites)
+    with bound(f"{b.mount}/top/in", f"{work}/from") as source, bound(f"{a.mount}/top", f"{work}/to") as destination:
+        move_up(sites, "top", source=f"{source}/", destination=destination)
+    fill(f"{b.mount}/data")
+    Path(a.mount, "mirror/extra").write_text("extra")
+    with bound(f"{b.mount}/data", f"{work}/from") as source, bound(f"{a.mount}/mirror", f"{work}/to") as destination:
+        check_mirrored(sync(a, "--delete", f"{source}/", destination), source, destination)
+    for pg in sites:
+        pg.destroy()
+
+
+def failover_mount(work):
+    sites = a, b = start(work, "failover-a", "failover-b")
+    pair(a, b)
+    wait_for_sync(*sites)
+    point = Path(work, "failover.mnt")
+    point.mkdir()
+    admin(b, "mount", b.address(1), point, "--failover", a.cluster_file)
+    move_up(sites, "top", source=f"{point}/top/in/")
+    for _ in mirror_twice(SimpleNamespace(mount=point, work=work, cluster_file=b.cluster_file), b, "data", "mirror"):
+        pass
+    b.umount(point)
+    for pg in sites:
+        pg.destroy()
+
+
+def read_only_third_site(work):
+    sites = a, b, c = start(work, "first", "second", "third")
+    pair(a, b)
+    for _ in mirror_twice(a, c, "data", "data"):  # not yet a site of this volume
+        pass
+    source, copy = f"{a.mount}/data/in", f"{c.mount}/data"
+    fill(source)
+    fill(f"{copy}/in")
+    check_mirrored(sync(a, "--delete", f"{source}/", copy), source, copy)
+    shutil.rmtree(copy)
+    must(["sync", c.mount])
+    pair(b, c, "--read-only")
+    move_up(sites, "top")
+    for pg in sites:
+        pg.destroy()
+
+
+def older_sites(work, variable, has_points):
+    """Only `sync` is of this release."""
+    with mock.patch.dict(os.environ, CLAUDEFS_BIN=release(variable)):
+        sites = a, b = start(work, f"{variable}-a", f"{variable}-b")
+    for _ in mirror_twice(a, b, "data", "data"):
+        pass
+    shutil.rmtree(f"{b.mount}/data")
+    must(["sync", b.mount])
+    pair(a, b)
+    move_up(sites, "mounted")
+    move_up(sites, "direct", destination="claudefs://default/direct")
+    if has_points:
+        admin(b, "site", "set", "--recovery-interval", "2s")
+        await_recovery_point(b)
+        renamed_in_source(a, b, "moved")
+    for _ in mirror_twice(b, a, "unrelated", "mirror"):
+        wait_for_sync(*sites)
+    for pg in sites:
+        pg.destroy()
+
+
+def sites_of_0_3_0(work):
+    older_sites(work, "CLAUDEFS_LATEST", False)
+
+
+def sites_of_0_4_0(work):
+    older_sites(work, "CLAUDEFS_0_4_0", True)
+
+
+def run(context):
+    for step in (two_sites, subdirectory_mounts, failover_mount, read_only_third_site, sites_of_0_3_0, sites_of_0_4_0):
+        if not context.only or step.__name__ in context.only:
+            context.steps.run(step.__name__, step, context.work, limit=300)
