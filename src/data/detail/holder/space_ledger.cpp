@@ -116,8 +116,11 @@ SpaceLedger::Admission SpaceLedger::admit_server(u64 bytes) {
   const std::lock_guard lock(shared_->lock);
   expire();
   if (shared_->reserved != 0 &&
-      shards_.used_bytes() + shared_->in_flight + shared_->reserved + bytes > shards_.capacity_bytes())
+      shards_.used_bytes() + shared_->in_flight + shared_->reserved + bytes > shards_.capacity_bytes()) {
+    // Otherwise a writer of inline data would keep the space that its own consolidation needs.
+    shared_->contended_until = env_.now() + kContentionLasts;
     return std::nullopt;
+  }
   return Admission(std::in_place, *this, bytes);
 }
 
