@@ -37,7 +37,8 @@ constexpr UnitTest kUnitTests[] = {
     {"recovery_forgets_snapshot", "test_simulator", "Names/KilledMount.*", true},
     {"recovery_hides_error", "test_simulator", "Names/KilledMount.*", true},
     {"recovery_keeps_quota", "test_simulator", "Names/KilledMount.*", true},
-    {"recovery_leaves_kernel_attributes", "test_simulator", "Names/KilledMount.*", true},
+    {"recovery_leaves_kernel_attributes", "test_access_fuse", "FuseRecoveryTest.TheKernelDropsTheAttr*",
+     true},
     {"recovery_returns_leases_early", "test_simulator", "Names/KilledMount.*", true},
     {"recovery_trusts_damaged_records", "test_simulator", "Names/KilledMount.*", true},
     {"recovery_", "test_simulator", "RecoveryJobs.*", true},
@@ -108,7 +109,7 @@ constexpr UnitTest kUnitTests[] = {
     {"data_old_record_reads_the_store", "test_simulator", "WideStripes.a_mount_with_old_records*", true},
     {"node_drain_ignores_narrowing", "test_simulator", "WideStripes.a_drain_is_refused*", true},
     {"data_narrows_without_room", "test_simulator", "WideStripes.*only_while_there*", true},
-    {"data_rebuilds_on_full_node", "test_simulator", "WideStripes.a_rebuild_uses_other_racks*", true},
+    {"data_rebuilds_on_full_node", "test_simulator", "WideStripes.a_rebuild_does_not_fill*", true},
     {"data_warm_forgets_flash", "test_data", "Tier.WantedContentStays*", true},
     {"data_evicts_unseen", "test_data", "Tier.AnObjectThatIsGoneIsNoticedBeforeItIsNeeded", true},
     {"data_rewrites_unseen", "test_data", "Tier.AnObjectStaysWhenTheOneForItsRestIsLost", true},
@@ -195,7 +196,6 @@ constexpr UnitTest kUnitTests[] = {
     {"cluster_racks_ignored", "test_simulator", "Growth.the_loss_of_a_rack*", true},
     {"data_balance_crowds_racks", "test_simulator", "Growth.balancing_keeps_racks_apart*", true},
     {"data_balance_doubles_up", "test_data", "Balancer.*", true},
-    {"data_balance_", "test_simulator", "Growth.a_new_server_takes_its_part*", true},
     {"store_partner_not_checked", "test_store", "DevicesTest.*", true},
     {"store_filter_hides_row", "test_store", "KvCachesAtRandom.*", true},
     {"meta_partition_", "test_simulator", "PartitionedNode.*", true},
@@ -502,6 +502,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_forgets_trashed_bytes", "test_client", "TrashTest.WhatWasWrittenAndNotYetSentComesBackToo",
      true},
     {"raft_leaver_does_not_stand", "test_raft", "Core.WhoLeavesStandsUntilThatIsCommitted", true},
+    {"raft_joint_counts_old_only", "test_raft", "Configuration.JointConsensusNeedsBothMajorities", true},
     {"raft_joint_not_committed", "test_raft", "Core.TheNewConfigurationFollowsWhenTheJointOneIsCommitted",
      true},
     {"raft_members_of_long_ago", "test_raft", "Core.WhoDoesNotKnowTheMembersDoesNotStand", true},
@@ -523,10 +524,13 @@ bool is_by_damage(std::string_view name) {
   return std::ranges::any_of(kByDamage, [&](std::string_view prefix) { return name.starts_with(prefix); });
 }
 
+// The longest prefix decides, so that no row can hide another.
 const UnitTest* unit_test_of(std::string_view name) {
+  const UnitTest* best = nullptr;
   for (const UnitTest& test : kUnitTests)
-    if (name.starts_with(test.prefix)) return test.program.empty() ? nullptr : &test;
-  return nullptr;
+    if (name.starts_with(test.prefix) && (best == nullptr || test.prefix.size() > best->prefix.size()))
+      best = &test;
+  return best == nullptr || best->program.empty() ? nullptr : best;
 }
 
 struct Killed {

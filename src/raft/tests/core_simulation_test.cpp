@@ -111,6 +111,7 @@ std::vector<std::string> core_mutants() {
                                              "raft_scrub_",
                                              "raft_change_survives_truncation",
                                              "raft_counts_votes_of_earlier_start",
+                                             "raft_joint_counts_old_only",
                                              "raft_late_dismissal_counts",
                                              "raft_members_of_long_ago",
                                              "raft_rolled_back_unnoticed",

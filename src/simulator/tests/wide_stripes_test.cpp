@@ -250,6 +250,20 @@ TEST(WideStripes, a_rebuild_uses_other_racks_when_its_own_is_full) {
   EXPECT_EQ(rig.summary().degraded + rig.summary().at_risk, 0u);
 }
 
+// With hardly any narrow stripes, balancing cannot make room in that rack afterwards.
+TEST(WideStripes, a_rebuild_does_not_fill_the_rest_of_its_rack) {
+  Rig rig(15, {.racks = 5, .server_bytes = 64_MiB});
+  for (int file = 0; rig.percent_full() < 68 && !HasFailure(); ++file) {
+    rig.stream(std::to_string(file), noise_for(std::to_string(file), 8_MiB));
+    rig.world.run_for(200ms);
+  }
+  rig.crash_holders(rig.segments().front(), 1);
+  rig.world.run_for(4min);
+  EXPECT_EQ(rig.summary().degraded + rig.summary().at_risk, 0u);
+  for (const auto& server : rig.cluster.servers())
+    if (server->serves()) EXPECT_LT(server->node->shards().used_bytes(), rig.node_bytes() * 9 / 10);
+}
+
 TEST(WideStripes, balancing_does_not_fill_the_rest_of_a_failed_rack) {
   Rig rig(15, {.racks = 5, .server_bytes = 64_MiB});
   for (int file = 0; rig.percent_full() < 66; ++file)
