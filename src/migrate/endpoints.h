@@ -9,7 +9,7 @@ namespace claudefs::migrate {
 
 // Its calls block the threads of `env.offload()`. `drop_cache`: reads come from the device or server.
 std::unique_ptr<Endpoint> local_endpoint(runtime::Env& env, bool drop_cache);
-std::unique_ptr<Endpoint> volume_endpoint(runtime::Env& env, bootstrap::Connection& connection);
+std::unique_ptr<Endpoint> volume_endpoint(runtime::Env& env, bootstrap::Connection& connection, u16 umask);
 std::unique_ptr<Endpoint> bucket_endpoint(runtime::Env& env, objects::S3Client& client, std::string bucket);
 
 }  // namespace claudefs::migrate

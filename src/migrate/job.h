@@ -25,6 +25,7 @@ struct Job {
   std::function<objects::S3Credentials()> credentials;
   SyncOptions options;
   bool then_verify = false;
+  u16 umask = 022;  // the process's, for new entries in a volume
 };
 
 struct JobProgress {

@@ -238,6 +238,12 @@ def download_permissions(pg):
             check(must(show).out == before, f"the permissions were\n{before}and are\n{must(show).out}")
             planted = os.stat(top + "/shared/planted")
             check((planted.st_uid, planted.st_mode & 0o7777) == (0, 0o600), f"a planted file has become {planted}")
+            for umask in (0o077, 0o002):
+                sync(pg, "--endpoint", gateway.url, "s3://downloads/", f"{destination}/{umask}", env=env,
+                     preexec=lambda umask=umask: os.umask(umask))
+                for name, mode in (("", 0o777), ("team", 0o777), ("team/private", 0o666)):
+                    seen = os.stat(f"{top}/{umask}/{name}").st_mode & 0o7777
+                    check(seen == mode & ~umask, f"with umask {umask:03o}, {destination}/{umask}/{name} has {seen:o}")
     finally:
         gateway.stop()
 

@@ -1,6 +1,7 @@
 // `claudefs sync`: docs/migration.md.
 #include "app/cli.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <fmt/format.h>
@@ -42,6 +43,8 @@ Result<void> add_bucket_access(migrate::Job& job, StoreFlags flags, const std::s
 
 Result<migrate::Job> sync_job_of(const SyncFlags& flags, StoreAccess& access) {
   migrate::Job job{.cluster_file = flags.cluster, .then_verify = flags.verify};
+  job.umask = static_cast<u16>(::umask(0777));  // no other thread runs yet
+  ::umask(job.umask);
   migrate::SyncOptions& options = job.options;
   TRY_ASSIGN(job.source, migrate::parse_location(flags.source));
   TRY_ASSIGN(job.destination, migrate::parse_location(flags.destination));

@@ -49,7 +49,7 @@ Task<Result<void>> open_side(runtime::Env& env, const Job& job, const Location& 
       co_return fail(Errc::not_permitted, fmt::format("'{}' is a cache volume, which deletes files: choose "
                                                       "another volume, or copy into a mount of it",
                                                       location.container));
-    side.endpoint = volume_endpoint(env, *side.connection);
+    side.endpoint = volume_endpoint(env, *side.connection, job.umask);
   }
   co_return Result<void>();
 }

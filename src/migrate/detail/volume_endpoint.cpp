@@ -18,6 +18,7 @@ struct Volume {
   bootstrap::Connection& connection;
   client::FileSystem& files;
   const meta::Caller caller;
+  const u16 umask;
   path::Tree tree;
 };
 
@@ -213,7 +214,7 @@ class VolumeFolder final : public Folder {
   Task<Result<client::NewNode>> new_node(std::string name, meta::Inode like) const {
     co_await path::check_access(volume_.files, directory_, volume_.caller,
                                 meta::kMayWrite | meta::kMayExecute);
-    const u16 umask = like.type == FileType::symlink ? 0 : 022;
+    const u16 umask = like.type == FileType::symlink ? 0 : volume_.umask;
     co_return client::NewNode{directory_.id, std::move(name), like.type,   like.mode,
                               umask,         like.rdev,       like.target, volume_.caller};
   }
@@ -225,14 +226,15 @@ class VolumeFolder final : public Folder {
 
 class VolumeEndpoint final : public Endpoint {
  public:
-  VolumeEndpoint(runtime::Env& env, bootstrap::Connection& connection)
+  VolumeEndpoint(runtime::Env& env, bootstrap::Connection& connection, u16 umask)
       : volume_{env,
                 connection,
                 connection.files(),
                 connection.caller(),
+                umask,
                 {connection.files(),
                  connection.files().volume().root,
-                 {.read_only = connection.is_read_only()}}} {}
+                 {.read_only = connection.is_read_only(), .umask = umask}}} {}
 
   Task<Result<std::unique_ptr<Folder>>> open(std::string name, bool create) override {
     auto step = create ? volume_.tree.make_directories(name, volume_.caller)
@@ -279,8 +281,8 @@ class VolumeEndpoint final : public Endpoint {
 
 }  // namespace
 
-std::unique_ptr<Endpoint> volume_endpoint(runtime::Env& env, bootstrap::Connection& connection) {
-  return std::make_unique<VolumeEndpoint>(env, connection);
+std::unique_ptr<Endpoint> volume_endpoint(runtime::Env& env, bootstrap::Connection& connection, u16 umask) {
+  return std::make_unique<VolumeEndpoint>(env, connection, umask);
 }
 
 }  // namespace claudefs::migrate
