@@ -1,12 +1,14 @@
 """Two mounts fill a cluster and lose no closed file; the trash is evicted for a quota and for a full cluster."""
 import concurrent.futures
+import contextlib
 import errno
 import json
+import mmap
 import os
 import pathlib
 import time
 
-from lib import IS_ROOT, Playground, Skip, check, claudefs, mib, must, noise, wait_for
+from lib import IS_ROOT, Playground, Skip, call, check, claudefs, mib, must, noise, wait_for
 
 SCENARIO = {"area": "space", "limit": 400, "gate": True}
 
@@ -52,7 +54,27 @@ def fill(mount, directory):
         saved.append(name)
 
 
+def keeps_other_stores(pg):
+    """A failed msync drops the stores in its range. Linux may write the others back at any time, so try again."""
+    done = call(["dd", "if=/dev/urandom", "of=a/records", "bs=16K", "count=4096", "oflag=sync,append", "conv=notrunc"],
+                200, cwd=pg.mount)
+    check("No space left" in done.err, f"a full cluster goes on accepting small synced records: {done.err}")
+    size, store = 64 << 10, noise(time.monotonic_ns(), 128 << 10)
+    file, is_kept = open(f"{pg.mount}/sparse", "r+b", buffering=0), False
+    with contextlib.suppress(OSError), file:  # close fails for the other stores
+        with mmap.mmap(file.fileno(), 0) as mapping:
+            old = mapping[:size]
+            mapping[:size], mapping[-size:] = store[:size], store[size:]
+            try:
+                mapping.flush(0, size)
+            except OSError as error:
+                check(error.errno == errno.ENOSPC, f"msync: {error}")
+                is_kept = os.pread(file.fileno(), size, 0) == old and mapping[-size:] == store[size:]
+    return is_kept
+
+
 def fill_and_free(pg):
+    must(["truncate", "--size=8M", "sparse"], cwd=pg.mount)
     mounts = [pg.mount, pg.mount_again()]
     with concurrent.futures.ThreadPoolExecutor() as pool:
         saved = [name for names in pool.map(fill, mounts, "ab") for name in names]
@@ -73,6 +95,7 @@ def fill_and_free(pg):
     wait_for(lambda: any("cluster is full" in text and "pinned for up to ten minutes" in text
                          for text in pg.status()["alerts"]), 30, "an alert")
     check(pg.status()["cluster"]["state"] != "healthy", "a full cluster counts as healthy")
+    check(any(keeps_other_stores(pg) for _ in range(5)), "a failed msync keeps its stores, or drops others too")
     must(["rm", "-r", "a", "b"], cwd=pg.mount)
     must(["dd", "if=/dev/urandom", "of=again", "bs=1M", "count=10", "conv=fsync"], 200, cwd=pg.mount)
     return f"ENOSPC after {mib(len(saved) * FILE)}"

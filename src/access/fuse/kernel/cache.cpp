@@ -238,6 +238,15 @@ Task<void> KernelCache::invalidate_range(InodeId inode, meta::ByteRange range) {
   record(inode);
 }
 
+// The other pages stay. Linux would write the dirty ones back one at a time, and each could wait for space
+// and fail too. Reads wait for the lock.
+Task<void> KernelCache::drop_unwritten(InodeId inode, meta::ByteRange pages) {
+  Updating updating(*this, inode);
+  co_await updating.lock();
+  fs_.lending().end_loan(inode);
+  co_await invalidate_range(inode, pages);
+}
+
 Task<void> KernelCache::update(InodeId inode) {
   Updating updating(*this, inode);
   co_await updating.lock();

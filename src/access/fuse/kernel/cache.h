@@ -153,6 +153,7 @@ class KernelCache final : public client::ExternalCache {
   Task<void> invalidate_stale(InodeId inode);
   Task<void> invalidate_locked(InodeId inode);
   Task<void> invalidate_range(InodeId inode, meta::ByteRange range);
+  Task<void> drop_unwritten(InodeId inode, meta::ByteRange pages);
   Task<void> update(InodeId inode);
   Task<void> update_locked(InodeId inode);
   // recalls.cpp

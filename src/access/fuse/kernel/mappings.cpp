@@ -107,8 +107,9 @@ Task<std::optional<Buffer>> KernelCache::base_of(std::shared_ptr<WrittenFile> fi
 
 // After a failure, Linux keeps the pages as clean ones, although the file lacks their stores.
 Task<Result<void>> KernelCache::write_back(Transfer at, Buffer data) {
+  const meta::ByteRange pages = pages_of({at.offset, data.size()});
   Result<void> done = co_await write_pages(at, std::move(data)).result();
-  if (!done) mark_stale(at.inode);
+  if (!done) scope_.spawn(drop_unwritten(at.inode, pages));
   co_return done;
 }
 
