@@ -1,6 +1,8 @@
 """`claudefs sync` between directories of any volumes, run by root (docs/migration.md)."""
+import os
+
 from product.feature import Feature, assume
-from product.model.tree import DIRECTORY, Node, is_within
+from product.model.tree import DIRECTORY, FILE, Node, is_within, join
 from product.model.volume import DIRECTORY_NAMES, is_removable
 
 feature = Feature(__name__)
@@ -28,6 +30,15 @@ def copy_into(target, source, deletes, spared, copies):
     target.made_by_s3 |= source.made_by_s3
 
 
+def looks_alike(data, old):
+    return old is not None and old != data and len(old) == len(data)
+
+
+def assume_other_time(source, copy):
+    """In nanoseconds. Downloads have whole seconds, so different files can coincide in size and mtime."""
+    assume(copy != source - source % 10**9)
+
+
 def location(volume, path, is_mounted):
     return volume.at(path) if is_mounted else f"claudefs://{volume.name}/{path}"
 
@@ -49,6 +60,11 @@ def copy_tree(world, pick):
     size = sum(node.charge for node in origin.root.find(source).nodes())
     assume(volume.has_room(size + 100_000))
     world.assume_affordable(size)
+    for path in origin.root.find(source).paths(FILE):
+        old = root.find(join(target, path))
+        if option != "--checksum" and old and looks_alike(origin.root.find(join(source, path)).data, old.data):
+            assume_other_time(os.lstat(origin.at(join(source, path))).st_mtime_ns,
+                              os.lstat(volume.at(join(target, path))).st_mtime_ns)
     spared = [node for path, node in root.walk() if origin is volume and is_within(source, path)]
     assume(option != "--verify" or not spared or root.find(target) not in spared)
     copy_into(root.find(target), origin.root.find(source), option.startswith("--delete"), spared, {})
