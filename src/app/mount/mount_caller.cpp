@@ -44,14 +44,17 @@ int open_until_in_place(const MountCalls& calls, int parent, const std::string& 
   return -1;
 }
 
-// Returns false if it cannot open the mount point.
+// Returns false if it cannot open the mount point. The calls bypass libc, because ThreadSanitizer takes equal
+// numbers in two descriptor tables for one file, and cannot reach its symbolizer from this thread's table.
 bool walk_down(const MountCalls& calls) {
-  int directory = ::open(calls.mount_point.c_str(), O_PATH | O_DIRECTORY);
+  int directory =
+      static_cast<int>(::syscall(SYS_openat, AT_FDCWD, calls.mount_point.c_str(), O_PATH | O_DIRECTORY));
   if (directory < 0) return false;
   if (lies_on(directory, calls.device))
     for (const std::string& name : calls.names)
-      if (directory >= 0) ::close(std::exchange(directory, open_until_in_place(calls, directory, name)));
-  if (directory >= 0) ::close(directory);
+      if (directory >= 0)
+        ::syscall(SYS_close, std::exchange(directory, open_until_in_place(calls, directory, name)));
+  if (directory >= 0) ::syscall(SYS_close, directory);
   return true;
 }
 
