@@ -443,6 +443,7 @@ constexpr UnitTest kUnitTests[] = {
     {"nlm_", "test_access_nfs", "NlmTest.*", true},
     {"client_trusts_beyond_its_end", "test_client",
      "LeasesTest.who_asks_to_be_missed_sooner_trusts_its_leases_for_less_time", true},
+    {"lease_outlives_its_time", "test_client", "LeasesTest.who_asks_to_be_missed_sooner*", true},
     {"recall_not_awaited", "test_client", "LeasesTest.attributes_and_names_are_seen_at_once", true},
     {"meta_left_locks_go", "test_meta", "LeftLocks.*", true},
     {"meta_reclaim_takes_any", "test_meta", "LeftLocks.*", true},
