@@ -4,6 +4,7 @@
 #include "data/layouts.h"
 #include "meta/data_path.h"
 #include "meta/nodes.h"
+#include "meta/remove_node.h"
 #include "simulator/tests/file_rig.h"
 
 namespace claudefs::simulator {
