@@ -99,7 +99,7 @@ TEST_F(Seeds, whose_hand_overs_once_found_bugs) {
 // The bug was: a member that had lost part of its log was removed before it had everything again, and then
 // waited for ever.
 TEST_F(Seeds, whose_new_servers_once_found_bugs) {
-  expect_reached({draw_dense_plan(274), draw_plan(19), draw_plan(1636)}, {"node_left", "raft_rejoined"});
+  expect_reached({draw_dense_plan(274), draw_plan(19), draw_plan(1636)}, {"raft_rejoined_outside"});
 }
 
 // The bug was: all servers crashed, and the one that had lost its log started first and asked nobody.
