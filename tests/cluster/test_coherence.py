@@ -540,7 +540,7 @@ def stands_still(mounts, pids, third, third_pid):
         os.pwrite(mine, b"new!" * 100, 0)
         os.fsync(mine)
         took = time.monotonic() - began
-        check_timing(took < 25, "the other mount waited %.1f s" % took)
+        check(took < 25, "the other mount waited %.1f s" % took)
         # What the stopped mount's kernel holds must not be shown any more: its reads wait.
         reader.stdin.write(b"now\n")
         reader.stdin.flush()

@@ -12,7 +12,7 @@ from itertools import pairwise
 from lib import Skip, check, check_timing, free_ports, guest_command, kill_group, metrics, note, tail, wait_for
 from test_nfs import Gateway, exported_cluster
 
-SCENARIO = {"area": "nfs", "limit": 600, "gate": False}
+SCENARIO = {"area": "nfs", "limit": 300, "gate": False}
 
 # Runs what it is told over a connection, and answers with the exit code and what it said.
 GUEST = r"""
