@@ -10,7 +10,7 @@ from lib import Playground, Skip, call, check, claudefs, clean_environment, ente
 from site_tools import await_recovery_point, wait_for_sync
 from snapshot_tools import admin
 
-SCENARIO = {"area": "sites", "limit": 900, "gate": False}
+SCENARIO = {"area": "sites", "limit": 900, "gate": ["two_sites"]}
 
 
 def start(work, *names):
