@@ -16,12 +16,13 @@ struct SiteIdentity {
   static auto fields(auto& self) { return field_list(self.volume, self.cluster, self.is_paired); }
 };
 
-inline runtime::Task<SiteIdentity> identify_site(ClusterMount& mount) {
-  const meta::Volume volume = mount.files().volume();
-  SiteIdentity site{volume.name, mount.router().map().id};
+// A volume counts as paired unless its cluster answers that it is not.
+inline runtime::Task<SiteIdentity> identify_site(ClusterMount* mount) {
+  const meta::Volume volume = mount->files().volume();
+  SiteIdentity site{volume.name, mount->router().map().id};
   const meta::ReadQueue query{volume.id, meta::ReadQueue::kAfterAll};
-  const auto reply = co_await mount.router().call(volume.root.shard(), query);
-  if (reply || reply.error().code == Errc::not_configured) site.is_paired = reply.has_value();
+  const auto reply = co_await mount->router().call(volume.root.shard(), query);
+  site.is_paired = reply || reply.error().code != Errc::not_configured;
   co_return site;
 }
 

@@ -13,6 +13,7 @@ namespace claudefs::meta {
 
 // Of the temporary snapshots from which other sites make their points. They last while the volume is paired.
 inline constexpr std::string_view kPointSourcePrefix = "site-point-";
+inline constexpr std::string_view kRecoveryPointPrefix = "recovery-";
 
 // A point's id is this bit, a number from its volume's counter, and the slot of its image. JSON readers keep
 // 53 bits.

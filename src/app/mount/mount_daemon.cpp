@@ -206,9 +206,9 @@ runtime::Task<Result<void>> sync_for_umount8(Mount& mount) {
   co_return synced;
 }
 
-runtime::Task<Buffer> describe_site(Mount& mount) {
-  client::SiteIdentity site = co_await client::identify_site(*mount.client);
-  if (mount.options.failover) site.cluster.reset();  // it can move to another at any time
+runtime::Task<Buffer> describe_site(Mount* mount) {
+  client::SiteIdentity site = co_await client::identify_site(mount->client.get());
+  if (mount->options.failover) site.cluster.reset();  // it can move to another at any time
   co_return wire::encode(site);
 }
 
@@ -232,7 +232,7 @@ void connect_session_options(Mount& mount) {
   session.begin_trace = [&mount](u32 thread, u32 uid) { return mount.tracer.begin(thread, uid); };
   session.traces_all = [&mount] { return mount.tracer.has_watchers(); };
   session.before_unmount = [&mount] { return sync_for_umount8(mount); };
-  session.describe_site = [&mount] { return describe_site(mount); };
+  session.describe_site = [&mount] { return describe_site(&mount); };
 }
 
 void add_passthrough(Mount& mount) {

@@ -2,6 +2,7 @@
 #include "wire/tests/golden.h"
 #include "app/manage.h"
 #include "app/mount/upgrade.h"
+#include "client/site_identity.h"
 #include "manage/local/mount_socket.h"
 
 namespace claudefs::app {
@@ -13,6 +14,7 @@ TEST(Golden, WhatProcessesOfAMountTellEachOther) {
   lines.check<HandoverAnswer>("HandoverAnswer");
   lines.check<MountQuestion>("MountQuestion");
   lines.check<MountAnswer>("MountAnswer");
+  lines.check<client::SiteIdentity>("SiteIdentity");
 }
 
 }  // namespace

@@ -72,20 +72,30 @@ std::vector<MountedTree> read_mount_table() {
   return parse_mount_table(text.view());
 }
 
-// A mount of an earlier release lacks the attribute, so only its source names the volume.
-client::SiteIdentity site_of(const MountedTree& mount) {
+Result<std::string> read_site_attribute(const std::string& point) {
   std::string value(4_KiB, '\0');
-  if (const ssize_t size = ::getxattr(mount.point.c_str(), client::kSiteXattr, value.data(), value.size());
-      size >= 0) {
-    value.resize(static_cast<std::size_t>(size));
-    if (auto site = wire::decode<client::SiteIdentity>(as_bytes(value))) return std::move(*site);
-  }
-  const std::size_t slash = std::min(mount.source.find('/'), mount.source.size());
-  if (mount.source.find(':') >= slash) return {};
-  return {slash + 1 < mount.source.size() ? mount.source.substr(slash + 1) : meta::kDefaultVolumeName};
+  const ssize_t size = ::getxattr(point.c_str(), client::kSiteXattr, value.data(), value.size());
+  if (size < 0) return fail(errno == ENOTSUP || errno == ENODATA ? Errc::unsupported : Errc::io_error);
+  value.resize(static_cast<std::size_t>(size));
+  return value;
+}
+
+// Empty if the source of the mount does not tell.
+std::string volume_named_by(const std::string& source) {
+  const std::size_t slash = std::min(source.find('/'), source.size());
+  if (source.find(':') >= slash) return "";
+  return slash + 1 < source.size() ? source.substr(slash + 1) : meta::kDefaultVolumeName;
 }
 
 }  // namespace
+
+client::SiteIdentity site_of(const MountedTree& mount, const Result<std::string>& attribute) {
+  if (attribute)
+    if (auto site = wire::decode<client::SiteIdentity>(as_bytes(*attribute))) return std::move(*site);
+  client::SiteIdentity site{volume_named_by(mount.source)};
+  if (attribute || attribute.error().code != Errc::unsupported) site.is_paired = true;
+  return site;
+}
 
 std::vector<MountedTree> parse_mount_table(std::string_view mountinfo) {
   std::vector<MountedTree> table;
@@ -159,7 +169,7 @@ std::vector<std::pair<VolumeTree, std::string>> find_mounted_volumes(const std::
   for (const MountedTree& mount : mounts) {
     if (!mount.is_claudefs) continue;
     const bool is_own = &mount == &mounts.front();
-    found.emplace_back(VolumeTree{.site = site_of(mount),
+    found.emplace_back(VolumeTree{.site = site_of(mount, read_site_attribute(mount.point)),
                                   .device = mount.device,
                                   .prefix = is_own ? "" : mount.point.substr(root.size()),
                                   .path = is_own ? own_path : mount.root,

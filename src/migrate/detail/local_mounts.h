@@ -26,6 +26,10 @@ Result<void> check_mounts(const std::vector<MountedTree>& table, const std::stri
 Task<Result<void>> check_local_mounts(runtime::Env& env, std::string source, Location destination,
                                       const Filter* filter);
 
+// From the result of reading client::kSiteXattr. It is `unsupported` on a mount of an earlier release, whose
+// pairing is then unknown. After any other failure, the volume counts as paired.
+client::SiteIdentity site_of(const MountedTree& mount, const Result<std::string>& attribute);
+
 // Endpoint::volume_trees for this machine. In place of VolumeTree::top, it gives the mount point. It blocks.
 std::vector<std::pair<VolumeTree, std::string>> find_mounted_volumes(const std::string& directory,
                                                                      const std::string& name,

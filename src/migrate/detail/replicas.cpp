@@ -4,12 +4,11 @@
 
 #include "client/snapshot_inode.h"
 #include "meta/names.h"
+#include "meta/recovery_points.h"
 #include "migrate/detail/run.h"
 
 namespace claudefs::migrate {
 namespace {
-
-constexpr std::string_view kRecoveryPointPrefix = "recovery-";
 
 bool lies_below(const std::string& path, const std::string& directory) {
   return path != directory && path.starts_with(directory);
@@ -54,7 +53,7 @@ Task<bool> is_known_as_paired(const VolumeTree& tree) {
     const Result<std::vector<Entry>> page = co_await (*snapshots)->list();
     if (!page || page->empty()) break;
     for (const Entry& snapshot : *page)
-      if (snapshot.name.starts_with(kRecoveryPointPrefix)) co_return true;
+      if (snapshot.name.starts_with(meta::kRecoveryPointPrefix)) co_return true;
   }
   co_return false;
 }

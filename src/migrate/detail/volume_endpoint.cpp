@@ -253,7 +253,7 @@ class VolumeEndpoint final : public Endpoint {
                                              const Filter&) override {
     std::vector<VolumeTree> trees(1);
     VolumeTree& tree = trees.front();
-    tree.site = co_await client::identify_site(volume_.connection.mount());
+    tree.site = co_await client::identify_site(&volume_.connection.mount());
     if (tree.site.is_paired == false) co_return trees;
     tree.path = co_await path_without_links(directory);
     if (!name.empty()) tree.path += name + "/";

@@ -1,4 +1,4 @@
-// Patterns, options, the mount table and the replies of an S3 server.
+// Patterns, options, the mount table, the site of a mount and the replies of an S3 server.
 #include "migrate/detail/bucket_replies.h"
 #include "migrate/detail/local_mounts.h"
 #include "migrate/job.h"
@@ -16,5 +16,6 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   (void)find_element(text, "/a/b");
   if (const auto time = parse_mtime(text)) CFS_CHECK(parse_mtime(format_mtime(*time)) == time);
   (void)check_mounts(parse_mount_table(text), "/a/", "/b/", "", options.filter);
+  (void)site_of({.source = std::string(text)}, std::string(text));
   return 0;
 }

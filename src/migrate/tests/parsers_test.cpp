@@ -87,6 +87,16 @@ TEST(Job, ParsesItsOptions) {
     EXPECT_FALSE(parse_location(wrong)) << wrong;
 }
 
+TEST(Mounts, AVolumeCountsAsPairedIfItsSiteCannotBeRead) {
+  const MountedTree mount{.source = "node:7400/data"};
+  const Buffer unpaired = wire::encode(client::SiteIdentity{"data", {}, false});
+  EXPECT_EQ(site_of(mount, std::string(unpaired.text())).is_paired, false);
+  EXPECT_EQ(site_of(mount, fail(Errc::unsupported)).is_paired, std::nullopt);
+  EXPECT_EQ(site_of(mount, fail(Errc::io_error)).is_paired, true);
+  EXPECT_EQ(site_of(mount, fail(Errc::io_error)).volume, "data");
+  EXPECT_EQ(site_of(mount, std::string("malformed")).is_paired, true);
+}
+
 TEST(BucketReplies, AListingIsWholeOrAnError) {
   const std::string begin =
       "<ListBucketResult><Contents><Key>a+%2B</Key><Size>5</Size>"

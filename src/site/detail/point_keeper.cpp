@@ -214,7 +214,7 @@ Task<Result<void>> PointKeeper::publish() {
   co_await remove_old_points();
   const meta::CreateRecoveryPoint create{
       image_,
-      fmt::format("recovery-{:%Y%m%d-%H%M%S}-{:04x}",
+      fmt::format("{}{:%Y%m%d-%H%M%S}-{:04x}", meta::kRecoveryPointPrefix,
                   fmt::gmtime(static_cast<std::time_t>(progress_.asked.seconds)), progress_.token & 0xffff),
       progress_.token, progress_.asked};
   for (meta::Snapshot point = co_await replica_.command(ShardId{0}, create);
