@@ -215,6 +215,7 @@ bool LeaseKeeper::is_fenced(ShardId shard, SessionId session) const {
 Result<void> LeaseKeeper::check_not_fenced(const LedShard& led, SessionId session) const {
   if (led.attached.contains(session) || !is_fenced(led.shard, session) || CFS_MUTANT(fenced_session_reads))
     return {};
+  CFS_PROBE(meta_fenced_query_refused, "a query of a fenced session is refused");
   return fail(Errc::fenced, fmt::format("session {} has expired", session));
 }
 

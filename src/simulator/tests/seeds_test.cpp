@@ -5,10 +5,12 @@
 
 #include <map>
 #include <set>
+#include <utility>
 
 #include "base/log.h"
 #include "base/probe.h"
 #include "meta/data_path.h"
+#include "simulator/chaos.h"
 #include "simulator/run.h"
 #include "simulator/tests/file_rig.h"
 
@@ -85,6 +87,19 @@ TEST_F(Seeds, that_once_found_bugs) {
                  {"cluster_clock_overruled", "data_sealed_at_once", "meta_transaction_given_up"});
 }
 
+// Many hand-overs between clients that often pause for longer than their sessions live.
+Plan draw_paused_writers_plan(u64 seed) {
+  Plan plan = draw_dense_plan(seed);
+  plan.cluster.clients = 3;
+  plan.lanes = plan.rounds = 1;
+  plan.round_time = 2min;
+  plan.think_max = 5s;
+  plan.handovers = 40;
+  plan.fault_kinds = 1U << std::to_underlying(FaultKind::pause_client);
+  plan.faults_most = 300;  // draws among all kinds, of which only these strike
+  return plan;
+}
+
 // The bugs were: a notice that voids the answer to the kernel's question; a client that ends while it answers
 // a recall; two questions of the kernel, of which the older gets older attributes; a session whose late
 // request waits for the lease of its successor; a rename over two shards, of which one had fenced the
@@ -93,7 +108,9 @@ TEST_F(Seeds, whose_hand_overs_once_found_bugs) {
   std::vector<Plan> plans{draw_dense_plan(50)};
   for (const u64 seed : {10, 189, 210, 317, 526, 2072}) plans.push_back(draw_plan(seed));
   expect_reached(plans,
-                 {"client_bytes_lost_with_session", "client_extends_kernel_size", "meta_fenced_by_recall"});
+                 {"client_bytes_lost_with_session", "client_extends_kernel_size", "meta_fenced_by_recall",
+                  "meta_fenced_query_refused"},
+                 draw_paused_writers_plan);
 }
 
 // The bug was: a member that had lost part of its log was removed before it had everything again, and then
