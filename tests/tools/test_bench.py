@@ -19,6 +19,7 @@ import cephfs  # noqa: E402
 import report  # noqa: E402
 
 TABLES = runpy.run_path(str(ROOT / "bench/tables"))["main"].__globals__
+OUTPUT_OF = TABLES["output_of"]
 PAGES = ["README.md", "docs/performance.md", "docs/sizing.md", "docs/comparison.md"]
 BLOCK = re.compile(r"<!-- bench/run: ([^\n]+) -->\n(.*?)<!-- end -->", re.S)
 TITLES = {"claudefs": "ClaudeFS", "moosefs+fsync": "MooseFS", "cephfs": "CephFS", "local": "local ext4"}
@@ -111,6 +112,19 @@ class Tables(unittest.TestCase):
         TABLES["main"](["--resume"])
         self.assertEqual(["--delay=1" in command for command in self.commands], [True])
         self.assertEqual(self.changed(), set(self.before))
+
+    def test_results_that_fit_no_table_do_not_stop_the_other_parts(self):
+        with mock.patch.object(report, "counts", side_effect=KeyError("flushes")):
+            with self.assertRaisesRegex(SystemExit, "old tables: counts;"):
+                TABLES["main"](["counts", "restart"])
+        self.assertEqual(self.changed(), {"restart"})
+        self.commands = []
+        TABLES["main"](["counts", "--resume"])
+        self.assertEqual((self.changed(), self.commands), ({"counts", "restart"}, []))
+
+    def test_output_that_is_no_json_fails_its_part(self):
+        with self.assertRaisesRegex(TABLES["Failed"], "echo printed no JSON"):
+            OUTPUT_OF(["echo", "a warning"])
 
     def test_results_of_another_executable_are_not_resumed(self):
         TABLES["main"](["restart"])
