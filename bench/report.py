@@ -175,12 +175,19 @@ def rates(results: Results) -> list[str]:
     return [row for row in results["medians"]["claudefs"] if "/s" in row]
 
 
+def described(row: str) -> str:
+    """A rate's name for readers who do not know the method's words *easy* and *hard*."""
+    place = "file" if "MB/s" in row else "directory"
+    return row.replace("parallel easy ", f"four mounts, a {place} each: ") \
+              .replace("parallel hard ", f"four mounts, one {place}: ")
+
+
 def headlines(results: Results) -> dict[str, str]:
     """Adds the worst rate against each peer, so that the selection cannot flatter."""
-    out = {row: f"{label}, {'MB/s' if 'MB/s' in row else 'per second'}" for row, label in HEADLINES.items()}
+    out = {row: f"{label}, {next(part for part in row.split(', ') if '/s' in part)}" for row, label in HEADLINES.items()}
     for peer in PEERS:
         worst = min((speedup(results, row, peer) or math.inf, row) for row in rates(results))[1]
-        out.setdefault(worst, worst.replace("parallel ", "four mounts, "))
+        out.setdefault(worst, described(worst))
     return out
 
 
@@ -199,7 +206,7 @@ def verdict(results: Results, row: str, peer: str) -> str:
     """A loss has the same scale as a win: "5.0× slower" is plainer than 0.2."""
     word, ratio = outcome(results, row, peer), speedup(results, row, peer) or 1
     factor = max(ratio, 1 / ratio)
-    return word if word == "unclear" else f"{factor:.{1 if factor < 10 else 0}f}× {word}"
+    return word if word == "unclear" else f"{factor:,.{1 if factor < 10 else 0}f}× {word}"
 
 
 def tally(results: Results, peer: str) -> str:
@@ -213,7 +220,7 @@ def summary(results: Results) -> str:
     peers = " and ".join(f"{results['titles'][peer]} {results['versions'][peer]}" for peer in PEERS)
     lines = [[label, *(number(results["medians"][name].get(row)) for name in ("claudefs", *PEERS)),
               *(verdict(results, row, peer) for peer in PEERS)] for row, label in headlines(results).items()]
-    lines.append(["usable share of raw capacity, by design", "67 %", *["50 %"] * len(PEERS),
+    lines.append(["usable share of raw capacity, computed for these settings", "67 %", *["50 %"] * len(PEERS),
                   *["1.3× more"] * len(PEERS)])
     is_stalled = results["medians"]["cephfs"]["parallel hard delete, files/s"] < 10
     stalls = " CephFS's deletes in a shared directory [stall](docs/performance.md#method)." if is_stalled else ""
@@ -223,19 +230,21 @@ def summary(results: Results) -> str:
              f"cores. {rounds(results['runs'])}"),
         table(["", "ClaudeFS", *titles, *(f"against {title}" for title in titles)], lines),
         wrap(f"*Unclear*: the rounds disagree, or the medians are within 5 %. Of all {len(rates(results))} rates in "
-             f"this comparison, ClaudeFS is {'; it is '.join(tally(results, peer) for peer in PEERS)}. It commits "
-             "creates [asynchronously](docs/limits.md#asynchronous-namespace-operations), while the others wait for "
-             f"their server.{stalls}")])
+             f"this comparison, ClaudeFS is {'; it is '.join(tally(results, peer) for peer in PEERS)}. In a mount's own "
+             "directories it commits creates, renames and deletes "
+             "[asynchronously](docs/limits.md#asynchronous-namespace-operations), while the others wait for their "
+             f"server.{stalls}")])
 
 
 def standing(results: Results, peer: str) -> str:
-    """For docs/comparison.md."""
-    lost = [f"- {label}: {verdict(results, row, peer)}" for row, label in headlines(results).items()
+    """For docs/comparison.md. Names every rate that ClaudeFS loses."""
+    labels = headlines(results)
+    lost = [f"- {labels.get(row, described(row))}: {verdict(results, row, peer)}" for row in rates(results)
             if outcome(results, row, peer) == "slower"]
-    text = wrap(f"**Only {results['titles'][peer]} was benchmarked against ClaudeFS**, through FUSE and on one machine "
-                f"with {results['cores']} cores. Of {len(rates(results))} "
-                f"[rates](performance.md#throughput-and-metadata-rates), ClaudeFS is {tally(results, peer)}"
-                f"{', including:' if lost else '.'}")
+    text = wrap(f"**Of these four, only {results['titles'][peer]} was benchmarked**: version "
+                f"{results['versions'][peer]}, untuned, through FUSE and on one machine with {results['cores']} cores. "
+                f"Of {len(rates(results))} [rates](performance.md#throughput-and-metadata-rates), ClaudeFS is "
+                f"{tally(results, peer)}.{' The slower ones are:' if lost else ''}")
     return "\n".join([text, *([""] if lost else []), *lost])
 
 
@@ -258,9 +267,10 @@ def serial_part(results: dict[str, Any], round_count: int = 1) -> str:
         cpu = f"{number(row['cpu'])} s/GB" if is_stream else f"{number(1e6 * row['cpu'])} µs/file"
         rows.append([name, f"{row['thread']:.2f}", f"{row['shared']:.2f}", cpu, f"{row['cpu_ratio']:.2f}",
                      f"{number(row['ceiling'])} {'GB/s' if is_stream else 'files/s'}"])
-    return (f"`{results['version']}` with {results['reactors']} reactors, and {results['processes']} processes on each "
-            f"of {results['mounts']} mounts. {rounds(round_count)}\n\n"
-            + table(["", "busiest thread", "shared", "CPU", "against 2 reactors", "ceiling (a projection)"], rows))
+    caption = wrap(f"`{results['version']}` with {results['reactors']} reactors, and {results['processes']} processes "
+                   f"on each of {results['mounts']} mounts. {rounds(round_count)}")
+    return f"{caption}\n\n" + table(["", "busiest thread", "shared", "CPU", "against 2 reactors",
+                                     "ceiling (a projection)"], rows)
 
 
 def curves(points: dict[str, dict[str, float]], units: dict[str, str]) -> str:

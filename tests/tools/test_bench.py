@@ -161,7 +161,14 @@ class Verdicts(unittest.TestCase):
         self.assertIn("| mkdir, ops/s | 100 | 100 | 800 | unclear | 8.0× slower |", text)
         self.assertNotIn("rmdir", text)
         self.assertIn("faster than CephFS in 1 and slower in 2", " ".join(text.split()))
-        self.assertIn("- mkdir, ops/s: 8.0× slower", report.standing(results, "cephfs"))
+
+    def test_the_comparison_names_every_loss(self):
+        results = compared(cephfs={"mkdir, ops/s": [800] * 3, "parallel hard stat, files/s": [200] * 3,
+                                   "git add of the tree, files/s": [300] * 3, WRITE: [50] * 3})
+        self.assertCountEqual(re.findall(r"(?m)^- (.*)", report.standing(results, "cephfs")),
+                              ["mkdir, ops/s: 8.0× slower", "git add, files/s: 3.0× slower",
+                               "four mounts, one directory: stat, files/s: 2.0× slower"])
+        self.assertTrue(report.standing(compared(), "cephfs").endswith(" 0."))
 
 
 class Ceph(unittest.TestCase):
