@@ -122,19 +122,23 @@ def shared_columns(results: Results) -> dict[str, dict[str, float | None]]:
 
 
 def shared(results: Results) -> str:
+    """Leaves out the rates of four mounts, which `comparison` has."""
     columns = shared_columns(results)
-    delay = [f"A round trip took {results['round_trip_ms']:.2f} ms."] if "round_trip_ms" in results else []
+    costs = {cost: columns.pop(cost) for cost in COSTS}
+    labels = list(costs[COSTS[0]])
+    cold = [[label, *(number(column[label]) for column in columns.values())]
+            for label in labels if label.startswith("cold")]
+    work = [[label.replace("MB/s", "per record").replace("files/s", "per file"),
+             *(number(column[label]) for column in costs.values())] for label in labels]
+    return "\n\n".join([*preamble(results), table(["", *columns], cold), table(["ClaudeFS", *costs], work)])
+
+
+def delayed(results: Results) -> str:
+    """`results` is the output of `bench/compare --shared --delay MS --json`."""
+    columns = shared_columns(results)
     rows = [[label, *(number(column[label]) for column in columns.values())] for label in columns[COSTS[0]]]
-    return "\n\n".join([*preamble(results), *delay, table(["", *columns], rows)])
-
-
-def shared_directories(results: Results) -> str:
-    """`results` is the output of `bench/compare --shared --json`."""
-    calls = {"create": "create a file of 3,901 bytes", "delete": "`unlink` of another mount's file"}
-    ours = results["medians"]["claudefs"]
-    return table(["for each call, from the rows above", *COSTS],
-                 [[label, *(number(ours[f"parallel hard {call}, files/s: {cost}"]) for cost in COSTS)]
-                  for call, label in calls.items()])
+    return "\n\n".join([*preamble(results), f"A round trip took {results['round_trip_ms']:.2f} ms.",
+                        table(["", *columns], rows)])
 
 
 def page_cache(rows: dict[str, dict[str, float]]) -> str:

@@ -28,14 +28,22 @@ WRITE = "write a big file, fsync, MB/s, 1 thread"
 
 def compared(rounds=3, **series):
     """Every rate is 100, except in `series`: by target, a row's value in each round."""
-    rows = [*report.HEADLINES, *(f"parallel hard {call}, files/s: {cost}" for call in ("create", "delete")
-                                 for cost in report.COSTS)]
+    rows = list(report.HEADLINES)
     rows += {row for changed in series.values() for row in changed}
     samples = {name: [{row: series.get(name, {}).get(row, [100] * rounds)[n] for row in rows} for n in range(rounds)]
                for name in TITLES}
     return {"version": "claudefs 9.9.9", "cores": 2, "processor": "some", "runs": rounds, "sizes": "--files 1",
             "titles": TITLES, "versions": {"moosefs+fsync": "3.0.1", "cephfs": "16.2.1"}, "failures": [],
             "samples": samples, "medians": {name: report.medians(runs) for name, runs in samples.items()}}
+
+
+def compared_shared(rounds=3):
+    """As `compare --shared`: only ClaudeFS has counters."""
+    rows = {"parallel hard write, MB/s": 111, "parallel hard create, files/s": 222, "cold find with stat, files/s": 333}
+    ours = rows | {f"{row}: {cost}": value for row in rows for cost, value in zip(report.COSTS, (5, 0), strict=True)}
+    medians = {"claudefs": ours, **dict.fromkeys(report.PEERS, rows)}
+    return compared(rounds) | {"medians": medians, "samples": {name: [rows] * rounds for name, rows in medians.items()},
+                               "round_trip_ms": 1.2}
 
 
 def made_up(command, value):
@@ -46,7 +54,7 @@ def made_up(command, value):
     scale = BLOCK.findall((ROOT / "docs/performance.md").read_text())
     counts = re.findall(r"(?m)^\| (\S.*?) \|", dict(scale)["counts at scale"])
     runs = next((int(word.removeprefix("--runs=")) for word in command if word.startswith("--runs=")), 1)
-    return {"compare": compared(runs),
+    return {"compare": compared_shared(runs) if "--shared" in command else compared(runs),
             "cost": {"streams": {"write random": row("flushes")}},
             "page-cache": {"small": row("all readers")},
             "restart": {"pause, ms": row("this base ratio")},
@@ -97,6 +105,14 @@ class Tables(unittest.TestCase):
                 self.assertEqual(count, 3, command)
         prose = [line for text in self.blocks().values() for line in re.sub(r"(?s)```.*?```", "", text).splitlines()]
         self.assertEqual([line for line in prose if len(line) > 120 and not line.startswith("|")], [])
+
+    def test_rates_of_four_mounts_are_repeated_only_with_a_delay(self):
+        TABLES["main"](["shared", "delayed"])
+        shared, delayed = (self.blocks()[name] for name in ("shared", "delayed"))
+        self.assertIn("| cold find with stat, files/s | 333 | 333 | 333 | 1 | 1 |", shared)
+        self.assertIn("| hard write, per record | 5 | 0 |", shared)
+        self.assertNotIn("222", shared)
+        self.assertIn("| hard create, files/s | 222 | 222 | 222 | 1 | 1 | 5 | 0 |", delayed)
 
     def test_only_known_tables_are_written_by_hand(self):
         sections = re.split(r"(?m)^#+ ", BLOCK.sub("", (ROOT / "docs/performance.md").read_text()))
