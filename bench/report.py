@@ -188,7 +188,7 @@ def described(row: str) -> str:
 
 def headlines(results: Results) -> dict[str, str]:
     """Adds the worst rate against each peer, so that the selection cannot flatter."""
-    out = {row: f"{label}, {next(part for part in row.split(', ') if '/s' in part)}" for row, label in HEADLINES.items()}
+    out = {row: f"{label}, {unit}" for row, label in HEADLINES.items() for unit in row.split(", ") if "/s" in unit}
     for peer in PEERS:
         worst = min((speedup(results, row, peer) or math.inf, row) for row in rates(results))[1]
         out.setdefault(worst, described(worst))
@@ -234,8 +234,8 @@ def summary(results: Results) -> str:
              f"cores. {rounds(results['runs'])}"),
         table(["", "ClaudeFS", *titles, *(f"against {title}" for title in titles)], lines),
         wrap(f"*Unclear*: the rounds disagree, or the medians are within 5 %. Of all {len(rates(results))} rates in "
-             f"this comparison, ClaudeFS is {'; it is '.join(tally(results, peer) for peer in PEERS)}. In a mount's own "
-             "directories it commits creates, renames and deletes "
+             f"this comparison, ClaudeFS is {'; it is '.join(tally(results, peer) for peer in PEERS)}. In a mount's "
+             "own directories it commits creates, renames and deletes "
              "[asynchronously](docs/limits.md#asynchronous-namespace-operations), while the others wait for their "
              f"server.{stalls}")])
 
