@@ -19,6 +19,7 @@ import cephfs  # noqa: E402
 import report  # noqa: E402
 
 TABLES = runpy.run_path(str(ROOT / "bench/tables"))["main"].__globals__
+OUTPUT_OF = TABLES["output_of"]
 PAGES = ["README.md", "docs/performance.md", "docs/sizing.md", "docs/comparison.md"]
 BLOCK = re.compile(r"<!-- bench/run: ([^\n]+) -->\n(.*?)<!-- end -->", re.S)
 TITLES = {"claudefs": "ClaudeFS", "moosefs+fsync": "MooseFS", "cephfs": "CephFS", "local": "local ext4"}
@@ -27,14 +28,22 @@ WRITE = "write a big file, fsync, MB/s, 1 thread"
 
 def compared(rounds=3, **series):
     """Every rate is 100, except in `series`: by target, a row's value in each round."""
-    rows = [*report.HEADLINES, *(f"parallel hard {call}, files/s: {cost}" for call in ("create", "delete")
-                                 for cost in report.COSTS)]
+    rows = list(report.HEADLINES)
     rows += {row for changed in series.values() for row in changed}
     samples = {name: [{row: series.get(name, {}).get(row, [100] * rounds)[n] for row in rows} for n in range(rounds)]
                for name in TITLES}
     return {"version": "claudefs 9.9.9", "cores": 2, "processor": "some", "runs": rounds, "sizes": "--files 1",
             "titles": TITLES, "versions": {"moosefs+fsync": "3.0.1", "cephfs": "16.2.1"}, "failures": [],
             "samples": samples, "medians": {name: report.medians(runs) for name, runs in samples.items()}}
+
+
+def compared_shared(rounds=3):
+    """As `compare --shared`: only ClaudeFS has counters."""
+    rows = {"parallel hard write, MB/s": 111, "parallel hard create, files/s": 222, "cold find with stat, files/s": 333}
+    ours = rows | {f"{row}: {cost}": value for row in rows for cost, value in zip(report.COSTS, (5, 0), strict=True)}
+    medians = {"claudefs": ours, **dict.fromkeys(report.PEERS, rows)}
+    return compared(rounds) | {"medians": medians, "samples": {name: [rows] * rounds for name, rows in medians.items()},
+                               "round_trip_ms": 1.2}
 
 
 def made_up(command, value):
@@ -45,7 +54,7 @@ def made_up(command, value):
     scale = BLOCK.findall((ROOT / "docs/performance.md").read_text())
     counts = re.findall(r"(?m)^\| (\S.*?) \|", dict(scale)["counts at scale"])
     runs = next((int(word.removeprefix("--runs=")) for word in command if word.startswith("--runs=")), 1)
-    return {"compare": compared(runs),
+    return {"compare": compared_shared(runs) if "--shared" in command else compared(runs),
             "cost": {"streams": {"write random": row("flushes")}},
             "page-cache": {"small": row("all readers")},
             "restart": {"pause, ms": row("this base ratio")},
@@ -97,6 +106,14 @@ class Tables(unittest.TestCase):
         prose = [line for text in self.blocks().values() for line in re.sub(r"(?s)```.*?```", "", text).splitlines()]
         self.assertEqual([line for line in prose if len(line) > 120 and not line.startswith("|")], [])
 
+    def test_rates_of_four_mounts_are_repeated_only_with_a_delay(self):
+        TABLES["main"](["shared", "delayed"])
+        shared, delayed = (self.blocks()[name] for name in ("shared", "delayed"))
+        self.assertIn("| cold find with stat, files/s | 333 | 333 | 333 | 1 | 1 |", shared)
+        self.assertIn("| hard write, per record | 5 | 0 |", shared)
+        self.assertNotIn("222", shared)
+        self.assertIn("| hard create, files/s | 222 | 222 | 222 | 1 | 1 | 5 | 0 |", delayed)
+
     def test_only_known_tables_are_written_by_hand(self):
         sections = re.split(r"(?m)^#+ ", BLOCK.sub("", (ROOT / "docs/performance.md").read_text()))
         self.assertEqual([text.splitlines()[0] for text in sections if "\n|---" in text],
@@ -111,6 +128,19 @@ class Tables(unittest.TestCase):
         TABLES["main"](["--resume"])
         self.assertEqual(["--delay=1" in command for command in self.commands], [True])
         self.assertEqual(self.changed(), set(self.before))
+
+    def test_results_that_fit_no_table_do_not_stop_the_other_parts(self):
+        with mock.patch.object(report, "counts", side_effect=KeyError("flushes")):
+            with self.assertRaisesRegex(SystemExit, "old tables: counts;"):
+                TABLES["main"](["counts", "restart"])
+        self.assertEqual(self.changed(), {"restart"})
+        self.commands = []
+        TABLES["main"](["counts", "--resume"])
+        self.assertEqual((self.changed(), self.commands), ({"counts", "restart"}, []))
+
+    def test_output_that_is_no_json_fails_its_part(self):
+        with self.assertRaisesRegex(TABLES["Failed"], "echo printed no JSON"):
+            OUTPUT_OF(["echo", "a warning"])
 
     def test_results_of_another_executable_are_not_resumed(self):
         TABLES["main"](["restart"])
@@ -147,7 +177,14 @@ class Verdicts(unittest.TestCase):
         self.assertIn("| mkdir, ops/s | 100 | 100 | 800 | unclear | 8.0× slower |", text)
         self.assertNotIn("rmdir", text)
         self.assertIn("faster than CephFS in 1 and slower in 2", " ".join(text.split()))
-        self.assertIn("- mkdir, ops/s: 8.0× slower", report.standing(results, "cephfs"))
+
+    def test_the_comparison_names_every_loss(self):
+        results = compared(cephfs={"mkdir, ops/s": [800] * 3, "parallel hard stat, files/s": [200] * 3,
+                                   "git add of the tree, files/s": [300] * 3, WRITE: [50] * 3})
+        self.assertCountEqual(re.findall(r"(?m)^- (.*)", report.standing(results, "cephfs")),
+                              ["mkdir, ops/s: 8.0× slower", "git add, files/s: 3.0× slower",
+                               "four mounts, one directory: stat, files/s: 2.0× slower"])
+        self.assertTrue(report.standing(compared(), "cephfs").endswith(" 0."))
 
 
 class Ceph(unittest.TestCase):
