@@ -86,6 +86,10 @@ class Folder {
     co_return std::optional<meta::Time>();
   }
   virtual Task<Result<std::unique_ptr<Folder>>> open(Entry directory) = 0;
+  // Only for stat() and this call, so it needs no permission to list.
+  virtual Task<Result<std::unique_ptr<Folder>>> open_for_lookups(Entry directory) {
+    return open(std::move(directory));
+  }
   virtual Task<Result<std::unique_ptr<Reader>>> read(Entry file) = 0;
 
   // Of `like`, only type, mode, rdev, target and size count, and mtime for a bucket. Errors: exists.
@@ -100,15 +104,12 @@ class Folder {
   virtual Task<Result<void>> remove(Entry entry) = 0;
 };
 
-// A part of one side that lies in a ClaudeFS volume. Paths of directories end with a slash.
-struct VolumeTree {
+// A directory that lies in a ClaudeFS volume.
+struct VolumeDirectory {
   client::SiteIdentity site;
-  std::string device;  // of a mount
-  std::string prefix;  // its place in the side; empty: it is the side's root
-  std::string path;    // in the volume
-  // The highest directory of the volume that the side can reach, and its path there. May be null.
-  std::unique_ptr<Folder> top;
-  std::string top_path = "/";
+  Entry entry;
+  std::string likely_path;       // in the volume, with a final slash; may be wrong or empty
+  std::unique_ptr<Folder> root;  // of the volume, for lookups; null if this side cannot reach it
 };
 
 class Endpoint {
@@ -120,10 +121,13 @@ class Endpoint {
   virtual meta::Caller caller() const = 0;
   // False for a bucket: it has only files, which have a size and the time of their upload, and appear whole.
   virtual bool is_posix() const { return true; }
-  // Those of the entry `name` in `directory`, which need not exist, or with an empty name of the directory.
-  virtual Task<std::vector<VolumeTree>> volume_trees(std::string /*directory*/, std::string /*name*/,
-                                                     const Filter&) {
-    co_return std::vector<VolumeTree>();
+  // Follows symbolic links. Empty if the directory lies in no volume, or cannot be opened.
+  virtual Task<std::optional<VolumeDirectory>> locate(std::string /*directory*/) { co_return std::nullopt; }
+  // The paths from `directory` to the mounts of volumes inside it, with a final slash, unless they are
+  // excluded. `top` is its path from the root of the transfer. Waits for none of these mounts.
+  virtual Task<std::vector<std::string>> inner_volumes(std::string /*directory*/, std::string /*top*/,
+                                                       const Filter* /*filter*/) {
+    co_return std::vector<std::string>();
   }
 };
 

@@ -10,7 +10,8 @@ from lib import Playground, Skip, call, check, claudefs, clean_environment, ente
 from site_tools import await_recovery_point, wait_for_sync
 from snapshot_tools import admin
 
-SCENARIO = {"area": "sites", "limit": 900, "gate": ["two_sites"]}
+SCENARIO = {"area": "sites", "limit": 900, "gate": ["two_sites", "misleading_paths", "lagging_sites"]}
+USER = 1234
 
 
 def start(work, *names):
@@ -95,6 +96,7 @@ def mirror_twice(one, other, source, copy):
     fill(source)
     check_mirrored(sync(one, "--delete", f"{source}/", copy), source, copy)
     yield
+    (source / "two").write_text("changed")
     (source / "sub").rename(source / "renamed")
     (source / "one").unlink()
     check_mirrored(sync(one, "--delete-before", f"{source}/", copy), source, copy)
@@ -163,6 +165,153 @@ def subdirectory_mounts(work):
         pg.destroy()
 
 
+def as_user(pg, *arguments):
+    def drop_rights():
+        os.setgroups([])
+        os.setgid(USER)
+        os.setuid(USER)
+    return call([claudefs(), "sync", *arguments], 120, env=clean_environment(pg.work), preexec=drop_rights)
+
+
+def give_away(directory, mode):
+    """Everything below `directory` becomes the user's, but not the directory itself."""
+    must(["chown", "-hR", f"{USER}:{USER}", *Path(directory).iterdir()])
+    os.chmod(directory, mode)
+
+
+def stale_working_directory(a, b):
+    files = fill(f"{a.mount}/wd/in")
+    wait_for_sync(a, b)
+    with contextlib.chdir(f"{a.mount}/wd"):
+        os.rename(f"{b.mount}/wd", f"{b.mount}/wd2")
+        wait_for_sync(b, a)
+        done = sync(a, "--delete", f"{b.mount}/wd2/in/", ".")
+    wait_for_sync(a, b)
+    check_kept(done, f"{b.mount}/wd2/in", files)
+
+
+def closed_ancestor(a, b):
+    files = fill(f"{a.mount}/closed/top/in")
+    give_away(f"{a.mount}/closed", 0o700)
+    wait_for_sync(a, b)
+    with bound(f"{b.mount}/closed/top/in", f"{a.work}/from") as source, contextlib.chdir(f"{a.mount}/closed/top"):
+        done = as_user(a, "--delete", f"{source}/", ".")
+    wait_for_sync(a, b)
+    check_kept(done, f"{b.mount}/closed/top/in", files)
+
+
+def rotated_under_bind_mount(a, b):
+    """The mount table keeps the old path, where an equal copy now lies. So the source may gain files."""
+    fill(f"{a.mount}/logs/in/in")
+    Path(a.mount, "logs/in/one").write_text("would be overwritten")
+    files = content(f"{a.mount}/logs/in")
+    wait_for_sync(a, b)
+    with bound(f"{a.mount}/logs", f"{a.work}/to") as destination:
+        os.rename(f"{b.mount}/logs", f"{b.mount}/logs.1")
+        must(["cp", "-a", f"{b.mount}/logs.1", f"{b.mount}/logs"])
+        wait_for_sync(b, a)
+        for options in ([], ["--delete-before"]):
+            done = sync(a, *options, f"{b.mount}/logs.1/in/", destination)
+            wait_for_sync(a, b)
+            check_kept(done, f"{b.mount}/logs.1/in", content(f"{b.mount}/logs.1/in") | files)
+
+
+def enrolled_client(a, b):
+    """It cannot list the closed directory as root, to resolve the path."""
+    identity = f"{a.work}/client.toml"
+    token = admin(a, "client", "token", "--name", "user").out.strip()
+    must([claudefs(), "enroll", a.address(1), "--token", token, "--out", identity], env=clean_environment(a.work))
+    os.chown(identity, USER, USER)
+    sources = {top: fill(f"{a.mount}/home/{top}/in") for top in ("linked", "dots")}
+    os.symlink("linked", f"{a.mount}/home/link")
+    give_away(f"{a.mount}/home", 0o700)
+    os.chown(f"{a.mount}/home", USER, USER)
+    wait_for_sync(a, b)
+    for top, path in (("linked", "link"), ("dots", "dots/in/..")):
+        source = f"{b.mount}/home/{top}/in"
+        done = as_user(a, "--cluster", identity, "--delete", f"{source}/", f"claudefs://default/home/{path}")
+        wait_for_sync(a, b)
+        check_kept(done, source, sources[top])
+
+
+def mirror_below_unlistable_directory(a, b):
+    fill(f"{a.mount}/users/one/data")
+    give_away(f"{a.mount}/users", 0o711)
+    wait_for_sync(a, b)
+    source, copy = f"{b.mount}/users/one/data", f"{a.mount}/users/one/mirror"
+    check_mirrored(as_user(a, "--delete", f"{source}/", copy), source, copy)
+    os.rename(f"{source}/sub", f"{source}/renamed")
+    wait_for_sync(a, b, a)
+    check_mirrored(as_user(a, "--delete", f"{source}/", copy), source, copy)
+
+
+def misleading_paths(work):
+    if os.geteuid() != 0:
+        raise Skip("needs root, for bind mounts and another user")
+    enter_own_mounts()
+    os.chmod(work, 0o755)
+    sites = start(work, "paths-a", "paths-b")
+    pair(*sites)
+    for case in (stale_working_directory, closed_ancestor, rotated_under_bind_mount, enrolled_client,
+                 mirror_below_unlistable_directory):
+        case(*sites)
+    for pg in sites:
+        pg.destroy()
+
+
+def source_not_yet_there(a, b):
+    os.mkdir(f"{a.mount}/late")
+    with paused(a, b):
+        fill(f"{b.mount}/late/in/in")
+        Path(b.mount, "late/in/one").write_text("would be overwritten")
+        must(["sync", b.mount])
+        files = content(f"{b.mount}/late/in")
+        done = sync(a, f"{b.mount}/late/in/", f"{a.mount}/late")
+    check_kept(done, f"{b.mount}/late/in", files)
+
+
+def renamed_with_excluded_files(a, b):
+    fill(f"{a.mount}/part/old")
+    Path(a.mount, "part/old/results").mkdir()
+    Path(a.mount, "part/old/results/only-copy").write_text("not copied")
+    files = content(f"{a.mount}/part/old")
+    with paused(a, b):
+        os.rename(f"{b.mount}/part/old", f"{b.mount}/part-new")
+        done = sync(a, "--delete-before", "--exclude", "/results", f"{b.mount}/part-new/", f"{a.mount}/part")
+    check_kept(done, f"{b.mount}/part-new", files)
+
+
+def file_moved_into_source(a, b):
+    """Its old name is that of another file of the source, whose copy would replace it."""
+    fill(f"{a.mount}/inbox")
+    os.mkdir(f"{a.mount}/outbox")
+    Path(a.mount, "outbox/one").write_text("would be replaced")
+    with paused(a, b):
+        os.rename(f"{b.mount}/outbox/one", f"{b.mount}/inbox/moved")
+        files = content(f"{b.mount}/inbox")
+        done = sync(a, f"{b.mount}/inbox/", f"{a.mount}/outbox")
+    check_kept(done, f"{b.mount}/inbox", files)
+
+
+def unused_mount_is_down(a, b):
+    fill(f"{b.mount}/elsewhere")
+    Path(a.work, "notes").write_text("local")
+    a.kill(1)
+    for source, destination in ((f"{a.work}/notes", f"{a.work}/notes-copy"), (f"{b.mount}/elsewhere/", a.work)):
+        done = sync(b, source, destination)
+        check(done.code == 0, f"{done.argv[4:]}: exit {done.code}\n{done.err}")
+    a.start(1)
+
+
+def lagging_sites(work):
+    sites = start(work, "lag-a", "lag-b")
+    pair(*sites)
+    for case in (source_not_yet_there, renamed_with_excluded_files, file_moved_into_source, unused_mount_is_down):
+        case(*sites)
+    for pg in sites:
+        pg.destroy()
+
+
 def failover_mount(work):
     sites = a, b = start(work, "failover-a", "failover-b")
     pair(a, b)
@@ -225,6 +374,7 @@ def sites_of_0_4_0(work):
 
 
 def run(context):
-    for step in (two_sites, subdirectory_mounts, failover_mount, read_only_third_site, sites_of_0_3_0, sites_of_0_4_0):
+    for step in (two_sites, subdirectory_mounts, misleading_paths, lagging_sites, failover_mount, read_only_third_site,
+                 sites_of_0_3_0, sites_of_0_4_0):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, context.work, limit=300)

@@ -21,9 +21,10 @@ Task<Result<bool>> is_current(Run& run, const Item& item, const Entry& copy) {
   co_return present.modified.seconds > std::max(wanted.modified.seconds, wanted.changed.seconds);
 }
 
-Result<void> check_replaceable(const Run& run, const std::optional<Entry>& old) {
-  if (!old || !old->is_directory() || run.options.delete_extra || !run.to_posix) return {};
-  return fail(Errc::is_directory, "the destination has a directory of this name; --delete replaces it");
+Task<Result<void>> check_replaceable(Run& run, const Item& item, std::optional<Entry> old) {
+  if (old && !old->is_directory()) co_await check_not_replica(run, *old, item.path, Removal::replacement);
+  if (!old || !old->is_directory() || run.options.delete_extra || !run.to_posix) co_return Result<void>();
+  co_return fail(Errc::is_directory, "the destination has a directory of this name; --delete replaces it");
 }
 
 Task<Result<void>> clear_partial(Folder& folder, std::string name) {
@@ -99,7 +100,7 @@ Task<Result<void>> check_upload(Item& item) {
 Task<Result<InodeId>> sync_inode(Run& run, Item& item, std::optional<Entry> old) {
   co_await load_xattrs(run, *item.from, item.source);
   if (old && co_await update_copy(run, item, *old)) co_return old->inode.id;
-  co_await check_replaceable(run, old);
+  co_await check_replaceable(run, item, old);
   const bool is_file = item.source.inode.type == FileType::regular;
   InodeId copy{};
   if (run.options.dry_run) {
@@ -129,7 +130,7 @@ Task<Result<void>> sync_link(Run& run, const Item& item, std::optional<Entry> ol
     ++run.counts.unchanged;
     co_return Result<void>();
   }
-  co_await check_replaceable(run, old);
+  co_await check_replaceable(run, item, old);
   if (!run.options.dry_run) {
     const std::string name = old ? partial_name(item.name) : item.name;
     if (old) co_await clear_partial(*item.to, name);

@@ -34,9 +34,10 @@ class LocalFolder final : public Folder {
     return blocking(root_->env, [this, name = entry.name] { return read_local_xattrs(fd_.get(), name); });
   }
   Task<Result<std::unique_ptr<Folder>>> open(Entry directory) override {
-    LocalFd fd = co_await blocking(
-        root_->env, [&] { return open_local(fd_.get(), directory.name, O_RDONLY | O_DIRECTORY); });
-    co_return std::make_unique<LocalFolder>(root_, std::move(fd));
+    return open_folder(std::move(directory.name), O_RDONLY);
+  }
+  Task<Result<std::unique_ptr<Folder>>> open_for_lookups(Entry directory) override {
+    return open_folder(std::move(directory.name), O_PATH);
   }
   Task<Result<std::unique_ptr<Reader>>> read(Entry file) override {
     return open_local_reader(root_->env, fd_.get(), std::move(file), root_->drop_cache);
@@ -72,6 +73,11 @@ class LocalFolder final : public Folder {
   }
 
  private:
+  Task<Result<std::unique_ptr<Folder>>> open_folder(std::string name, int flags) {
+    LocalFd fd =
+        co_await blocking(root_->env, [&] { return open_local(fd_.get(), name, flags | O_DIRECTORY); });
+    co_return std::make_unique<LocalFolder>(root_, std::move(fd));
+  }
   Task<Result<std::unique_ptr<Writer>>> open_writer(std::string name, int flags, unsigned mode) {
     return blocking(root_->env, [this, name, flags, mode]() -> Result<std::unique_ptr<Writer>> {
       TRY_ASSIGN(LocalFd fd, open_local(fd_.get(), name, O_WRONLY | flags, mode));
@@ -129,16 +135,17 @@ class LocalEndpoint final : public Endpoint {
     });
   }
   meta::Caller caller() const override { return bootstrap::process_caller(); }
-  Task<std::vector<VolumeTree>> volume_trees(std::string directory, std::string name,
-                                             const Filter& filter) override {
-    auto mounted = co_await blocking(env_, [&] { return find_mounted_volumes(directory, name, filter); });
-    std::vector<VolumeTree> trees;
-    LocalEndpoint other(env_, false);  // because open() changes the root
-    for (auto& [tree, point] : mounted) {
-      if (Result<std::unique_ptr<Folder>> top = co_await other.open(point, false)) tree.top = std::move(*top);
-      trees.push_back(std::move(tree));
-    }
-    co_return trees;
+  Task<std::optional<VolumeDirectory>> locate(std::string directory) override {
+    return blocking(env_, [this, directory]() -> std::optional<VolumeDirectory> {
+      std::optional<MountedDirectory> found = locate_mounted(directory);
+      if (!found) return std::nullopt;
+      if (found->root) found->directory.root = std::make_unique<LocalFolder>(root_, std::move(*found->root));
+      return std::move(found->directory);
+    });
+  }
+  Task<std::vector<std::string>> inner_volumes(std::string directory, std::string top,
+                                               const Filter* filter) override {
+    return blocking(env_, [directory, top, filter] { return find_inner_volumes(directory, top, *filter); });
   }
 
  private:

@@ -1,5 +1,8 @@
 #include "migrate/detail/local_mounts.h"
 
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <sys/xattr.h>
 
 #include <charconv>
@@ -8,8 +11,6 @@
 #include <sstream>
 
 #include <fmt/format.h>
-
-#include "migrate/detail/local_calls.h"
 
 namespace claudefs::migrate {
 namespace {
@@ -72,9 +73,9 @@ std::vector<MountedTree> read_mount_table() {
   return parse_mount_table(text.view());
 }
 
-Result<std::string> read_site_attribute(const std::string& point) {
+Result<std::string> read_site_attribute(const std::string& directory) {
   std::string value(4_KiB, '\0');
-  const ssize_t size = ::getxattr(point.c_str(), client::kSiteXattr, value.data(), value.size());
+  const ssize_t size = ::getxattr(directory.c_str(), client::kSiteXattr, value.data(), value.size());
   if (size < 0) return fail(errno == ENOTSUP || errno == ENODATA ? Errc::unsupported : Errc::io_error);
   value.resize(static_cast<std::size_t>(size));
   return value;
@@ -153,29 +154,41 @@ Task<Result<void>> check_local_mounts(runtime::Env& env, std::string source, Loc
   });
 }
 
-std::vector<std::pair<VolumeTree, std::string>> find_mounted_volumes(const std::string& directory,
-                                                                     const std::string& name,
-                                                                     const Filter& filter) {
-  std::error_code missing;
-  const std::string root = with_final_slash(std::filesystem::canonical(directory, missing) / name);
-  if (missing) return {};
-  const std::vector<MountedTree> table = read_mount_table();
-  std::vector<MountedTree> mounts = trees_of(table, root, name, filter);
-  const std::string own_path = std::exchange(mounts.front(), {}).root;
-  for (const MountedTree& mount : table)
-    if (root.starts_with(mount.point) && mount.point.size() >= mounts.front().point.size())
-      mounts.front() = mount;
-  std::vector<std::pair<VolumeTree, std::string>> found;
+// The device decides, because a working directory may have no path that can be resolved.
+std::optional<MountedDirectory> locate_mounted(const std::string& directory) {
+  const Result<LocalFd> opened = open_local(AT_FDCWD, directory + "/.", O_PATH | O_DIRECTORY);
+  struct stat status{};
+  if (!opened || ::fstat(opened->get(), &status) != 0) return std::nullopt;
+  const std::string device = fmt::format("{}:{}", major(status.st_dev), minor(status.st_dev));
+  std::vector<MountedTree> mounts = read_mount_table();
+  std::erase_if(mounts,
+                [&](const MountedTree& mount) { return !mount.is_claudefs || mount.device != device; });
+  const Result<std::string> attribute = read_site_attribute(directory);
+  if (!attribute && mounts.empty()) return std::nullopt;
+
+  MountedDirectory found;
+  found.directory.site = site_of(mounts.empty() ? MountedTree() : mounts.front(), attribute);
+  found.directory.entry = stat_local(opened->get(), ".").value_or(Entry());
+  std::error_code unresolved;
+  const std::string path = with_final_slash(std::filesystem::canonical(directory, unresolved));
+  if (!unresolved) found.directory.likely_path = trees_of(mounts, path, "", Filter()).front().root;
   for (const MountedTree& mount : mounts) {
-    if (!mount.is_claudefs) continue;
-    const bool is_own = &mount == &mounts.front();
-    found.emplace_back(VolumeTree{.site = site_of(mount, read_site_attribute(mount.point)),
-                                  .device = mount.device,
-                                  .prefix = is_own ? "" : mount.point.substr(root.size()),
-                                  .path = is_own ? own_path : mount.root,
-                                  .top_path = mount.root},
-                       mount.point);
+    if (mount.root != "/" || found.root) continue;
+    if (Result<LocalFd> root = open_local(AT_FDCWD, mount.point, O_PATH | O_DIRECTORY))
+      found.root = std::move(*root);
   }
+  return found;
+}
+
+std::vector<std::string> find_inner_volumes(const std::string& directory, const std::string& top,
+                                            const Filter& filter) {
+  std::error_code unresolved;
+  const std::string path = with_final_slash(std::filesystem::canonical(directory, unresolved));
+  if (unresolved) return {};
+  const std::vector<MountedTree> trees = trees_of(read_mount_table(), path, top, filter);
+  std::vector<std::string> found;
+  for (const MountedTree& mount : std::span(trees).subspan(1))
+    if (mount.is_claudefs) found.push_back(mount.point.substr(path.size()));
   return found;
 }
 

@@ -1,6 +1,7 @@
 // A bind mount inside one local tree can show a part of the other, which no walk would notice in time.
 #pragma once
 
+#include "migrate/detail/local_calls.h"
 #include "migrate/endpoint.h"
 #include "migrate/filter.h"
 #include "migrate/job.h"
@@ -30,9 +31,13 @@ Task<Result<void>> check_local_mounts(runtime::Env& env, std::string source, Loc
 // pairing is then unknown. After any other failure, the volume counts as paired.
 client::SiteIdentity site_of(const MountedTree& mount, const Result<std::string>& attribute);
 
-// Endpoint::volume_trees for this machine. In place of VolumeTree::top, it gives the mount point. It blocks.
-std::vector<std::pair<VolumeTree, std::string>> find_mounted_volumes(const std::string& directory,
-                                                                     const std::string& name,
-                                                                     const Filter& filter);
+// Endpoint::locate and Endpoint::inner_volumes for this machine. They block.
+struct MountedDirectory {
+  VolumeDirectory directory;
+  std::optional<LocalFd> root;  // in place of VolumeDirectory::root
+};
+std::optional<MountedDirectory> locate_mounted(const std::string& directory);
+std::vector<std::string> find_inner_volumes(const std::string& directory, const std::string& top,
+                                            const Filter& filter);
 
 }  // namespace claudefs::migrate

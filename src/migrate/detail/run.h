@@ -56,6 +56,13 @@ struct LinkGroup {
   u32 names_seen = 0;
 };
 
+// A part of one side that lies in a ClaudeFS volume. Paths of directories end with a slash.
+struct VolumeTree {
+  VolumeDirectory directory;
+  std::string prefix;               // its path from the root of the transfer
+  std::optional<std::string> path;  // in the volume; only if lookups from the volume's root confirm it
+};
+
 // Parts of the two sides that may be sites of one volume.
 struct SitePair {
   const VolumeTree *from, *to;
@@ -159,8 +166,9 @@ Task<Result<bool>> write_probe(Run& run, Folder& folder, u64 bytes, Folder* watc
 Task<void> find_replicas(Run& run, Item root, std::string source_directory, Side destination);
 // Fails if this path of the destination is that of the source at another site, or lies in it.
 Result<void> check_outside_replica(const Run& run, const std::string& path);
-// Fails unless the deletion of this entry of the destination leaves the source whole at its own site.
-Task<Result<void>> check_not_replica(Run& run, Entry entry, std::string path);
+enum class Removal : u8 { deletion, replacement };
+// Fails unless the removal of this entry of the destination leaves the source whole at its own site.
+Task<Result<void>> check_not_replica(Run& run, Entry entry, std::string path, Removal removal);
 
 // attributes.cpp
 bool has_same_time(meta::Time source, meta::Time copy);

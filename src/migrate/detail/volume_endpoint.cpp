@@ -1,6 +1,6 @@
 #include <fcntl.h>
 
-#include <ranges>
+#include <filesystem>
 
 #include "access/path/tree.h"
 #include "client/directory_paths.h"
@@ -249,29 +249,25 @@ class VolumeEndpoint final : public Endpoint {
     co_return fail(Errc::io_error, "changes were lost with an expired session; run again");
   }
   meta::Caller caller() const override { return volume_.caller; }
-  Task<std::vector<VolumeTree>> volume_trees(std::string directory, std::string name,
-                                             const Filter&) override {
-    std::vector<VolumeTree> trees(1);
-    VolumeTree& tree = trees.front();
-    tree.site = co_await client::identify_site(&volume_.connection.mount());
-    if (tree.site.is_paired == false) co_return trees;
-    tree.path = co_await path_without_links(directory);
-    if (!name.empty()) tree.path += name + "/";
-    if (Result<std::unique_ptr<Folder>> top = co_await open("/", false)) tree.top = std::move(*top);
-    co_return trees;
+  Task<std::optional<VolumeDirectory>> locate(std::string directory) override {
+    VolumeDirectory found{.site = co_await client::identify_site(&volume_.connection.mount())};
+    if (found.site.is_paired == false) co_return found;
+    if (Result<std::unique_ptr<Folder>> root = co_await open("/", false)) found.root = std::move(*root);
+    if (Result<meta::Inode> meant = co_await volume_.tree.stat(directory, volume_.caller)) {
+      found.likely_path = co_await path_without_links(directory, meant->id);
+      found.entry = entry_of(".", std::move(*meant));
+    }
+    co_return found;
   }
 
  private:
-  // With a final slash. If the ancestors cannot be listed, it is the path as given.
-  Task<std::string> path_without_links(std::string directory) {
-    std::string given = "/";
-    for (const auto part : std::views::split(directory, '/'))
-      if (!part.empty() && std::string_view(part) != ".") given.append(std::string_view(part)).push_back('/');
-    const Result<meta::Inode> meant = co_await volume_.tree.stat(directory, volume_.caller);
+  // With a final slash. If the ancestors cannot be listed, it is the path as given, with its links.
+  Task<std::string> path_without_links(std::string directory, InodeId meant) {
+    std::string given = std::filesystem::path("/" + directory + "/").lexically_normal();
     const Result<meta::Inode> direct = co_await volume_.files.resolve(given, volume_.caller);
-    if (!meant || (direct && direct->id == meant->id)) co_return given;
+    if (direct && direct->id == meant) co_return given;
     client::DirectoryPaths paths(volume_.files);
-    const Result<std::string> found = co_await paths.path_of(meant->id);
+    const Result<std::string> found = co_await paths.path_of(meant);
     if (!found) co_return given;
     co_return *found == "/" ? *found : *found + "/";
   }

@@ -46,7 +46,6 @@ Task<Result<Prepared>> prepare_directory(Run& run, const Item& item) {
   std::optional<Entry> copy = co_await find_copy(item);
   if (copy && copy->is_directory()) {
     if (run.is_below_root(item)) co_await check_not_source(run, *item.to, *copy);
-    if (run.is_below_root(item)) co_await check_outside_replica(run, item.path);
     co_await load_xattrs(run, *item.to, *copy);
     Change change = difference(run, item.source, *copy);
     if (run.options.shards > 1) change.accessed = change.modified = std::nullopt;  // other shards are at work
@@ -60,6 +59,7 @@ Task<Result<Prepared>> prepare_directory(Run& run, const Item& item) {
     }
     co_return Prepared{co_await item.to->open(*copy)};
   }
+  if (copy) co_await check_not_replica(run, *copy, item.path, Removal::replacement);
   Prepared prepared;
   if (!run.options.dry_run) {
     if (copy && run.to_posix) {
@@ -135,6 +135,7 @@ Task<Result<void>> sync_directory(Run& run, Item& item) {
 
 Task<Result<void>> sync_entry(Run& run, Item& item) {
   if (item.source.error) co_return fail(*item.source.error);
+  if (run.is_below_root(item)) co_await check_outside_replica(run, item.path);
   for (;;) {
     auto step = item.source.is_directory() ? sync_directory(run, item) : sync_file(run, item);
     Result<void> done = co_await std::move(step).result();
