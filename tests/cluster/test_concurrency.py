@@ -4,7 +4,7 @@ import sys
 import time
 
 import trees
-from lib import HERE, Playground, check, check_timing, must, note, wait_for
+from lib import HERE, Playground, check, check_timing, must, note
 
 SCENARIO = {"area": "client", "limit": 180, "gate": False}
 
@@ -31,7 +31,7 @@ def run(context):
     second = pg.mount_again("second", node=2)
     bases = [os.path.join(m, "load") for m in (pg.mount, second)]
     os.makedirs(os.path.join(bases[0], "shared"))
-    wait_for(lambda: os.path.isdir(os.path.join(bases[1], "shared")), 5, "the second mount sees the directory")
+    check(os.path.isdir(os.path.join(bases[1], "shared")), "the second mount does not see the directory")
     # Close-to-open between mounts: what one closed the other reads once its attributes are a second old.
     for n in range(3):
         with open(os.path.join(bases[n % 2], "letter"), "w") as f:
