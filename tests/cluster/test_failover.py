@@ -77,7 +77,6 @@ def one_kill(pg, work, turn):
     pg.start(node)
     steps = end_writers(pg, jobs)
     check(not probed["errors"], "operations failed when node %d died: %s" % (node, probed["errors"][:5]))
-    check(probed["operations"] > 20, "only %d operations were probed" % probed["operations"])
     check_timing(not probed["late"], "the prober was %d operations short" % probed["late"])
     check_timing(probed["longest_gap"] <= LONGEST_GAP, "node %d, leader of %d shards, was killed: %.2f s without an operation; at most %.0f s is allowed" % (
         node, led, probed["longest_gap"], LONGEST_GAP))

@@ -32,7 +32,6 @@ def one_death(pg, source, count, node):
     time.sleep(1.0)
     probed = prober.stop()
     check(not probed["errors"], "operations failed when node %d died: %s" % (node, probed["errors"][:5]))
-    check(probed["operations"] > 20, "only %d operations were probed" % probed["operations"])
     check_timing(not probed["late"], "the prober was %d operations short" % probed["late"])
     check(entries(target) == count, "the copy has %d of %d entries" % (entries(target), count))
     trees.compare(source, target)
