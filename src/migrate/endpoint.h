@@ -112,6 +112,11 @@ struct VolumeDirectory {
   std::unique_ptr<Folder> root;  // of the volume, for lookups; null if this side cannot reach it
 };
 
+struct InnerMount {
+  std::string path;  // from the directory that contains it, with a final slash
+  bool is_volume = false;
+};
+
 class Endpoint {
  public:
   virtual ~Endpoint() = default;
@@ -123,11 +128,11 @@ class Endpoint {
   virtual bool is_posix() const { return true; }
   // Follows symbolic links. Empty if the directory lies in no volume, or cannot be opened.
   virtual Task<std::optional<VolumeDirectory>> locate(std::string /*directory*/) { co_return std::nullopt; }
-  // The paths from `directory` to the mounts of volumes inside it, with a final slash, unless they are
-  // excluded. `top` is its path from the root of the transfer. Waits for none of these mounts.
-  virtual Task<std::vector<std::string>> inner_volumes(std::string /*directory*/, std::string /*top*/,
-                                                       const Filter* /*filter*/) {
-    co_return std::vector<std::string>();
+  // Those inside `directory` that are not excluded. `top` is its path from the root of the transfer. Waits
+  // for none of them.
+  virtual Task<std::vector<InnerMount>> inner_mounts(std::string /*directory*/, std::string /*top*/,
+                                                     const Filter* /*filter*/) {
+    co_return std::vector<InnerMount>();
   }
 };
 

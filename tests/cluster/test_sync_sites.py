@@ -201,7 +201,7 @@ def closed_ancestor(a, b):
 
 
 def rotated_under_bind_mount(a, b):
-    """The mount table keeps the old path, where an equal copy now lies. So the source may gain files."""
+    """The mount table keeps the old path, where an equal copy now lies."""
     fill(f"{a.mount}/logs/in/in")
     Path(a.mount, "logs/in/one").write_text("would be overwritten")
     files = content(f"{a.mount}/logs/in")
@@ -213,7 +213,7 @@ def rotated_under_bind_mount(a, b):
         for options in ([], ["--delete-before"]):
             done = sync(a, *options, f"{b.mount}/logs.1/in/", destination)
             wait_for_sync(a, b)
-            check_kept(done, f"{b.mount}/logs.1/in", content(f"{b.mount}/logs.1/in") | files)
+            check_kept(done, f"{b.mount}/logs.1/in", files)
 
 
 def enrolled_client(a, b):
@@ -245,6 +245,61 @@ def mirror_below_unlistable_directory(a, b):
     check_mirrored(as_user(a, "--delete", f"{source}/", copy), source, copy)
 
 
+def in_container(sites, source, destination, *options):
+    """Only the two subdirectories are mounted."""
+    work = sites[0].work
+    script = 'umount -i -l "$1" "$2" && shift 2 && exec "$@"'
+    with bound(source, f"{work}/from") as one, bound(destination, f"{work}/to") as other:
+        return call(["unshare", "--mount", "sh", "-c", script, "sh", *(pg.mount for pg in sites),
+                     claudefs(), "sync", *options, f"{one}/", other], 120, env=clean_environment(work))
+
+
+def private_source(top):
+    """Its copy would give it the mode of its subdirectory, and replace its FIFO."""
+    fill(f"{top}/in")
+    os.mkfifo(f"{top}/one")
+    os.chmod(top, 0o700)
+    return content(top)
+
+
+def check_private(done, top, files):
+    check_kept(done, top, files)
+    check(os.stat(top).st_mode & 0o777 == 0o700, f"the source has the mode {os.stat(top).st_mode:o}")
+
+
+def container(a, b):
+    files = private_source(f"{b.mount}/private/in")
+    source, copy = f"{b.mount}/checked/data", f"{a.mount}/checked/mirror"
+    fill(source)
+    os.mkdir(f"{b.mount}/checked/mirror")
+    wait_for_sync(b, a)
+    done = in_container((a, b), f"{b.mount}/private/in", f"{a.mount}/private")
+    wait_for_sync(a, b)
+    check_private(done, f"{b.mount}/private/in", files)
+
+    check_mirrored(in_container((a, b), source, copy), source, copy)
+    times = os.stat(f"{copy}/one")
+    Path(copy, "one").write_bytes(bytes(times.st_size))
+    os.utime(f"{copy}/one", ns=(times.st_atime_ns, times.st_mtime_ns))
+    done = in_container((a, b), source, copy, "--verify")
+    check("verify: differs" in done.err, f"--verify: exit {done.code}\n{done.err}")
+    check_mirrored(in_container((a, b), source, copy, "--checksum"), source, copy)
+
+
+def unreadable_directory(a, b):
+    source, copy = f"{b.mount}/partly/data", f"{a.mount}/partly/mirror"
+    fill(source)
+    os.mkdir(f"{b.mount}/partly/mirror")
+    give_away(f"{b.mount}/partly", 0o755)
+    os.mkdir(f"{source}/closed", 0o700)
+    wait_for_sync(b, a)
+    with paused(a, b):
+        as_user(a, f"{source}/", copy)
+        Path(source, "two").write_text("changed")
+        done = as_user(a, f"{source}/", copy)
+    check(content(copy) == content(source), f"a readable file was not updated\n{done.err}")
+
+
 def misleading_paths(work):
     if os.geteuid() != 0:
         raise Skip("needs root, for bind mounts and another user")
@@ -253,7 +308,7 @@ def misleading_paths(work):
     sites = start(work, "paths-a", "paths-b")
     pair(*sites)
     for case in (stale_working_directory, closed_ancestor, rotated_under_bind_mount, enrolled_client,
-                 mirror_below_unlistable_directory):
+                 mirror_below_unlistable_directory, container, unreadable_directory):
         case(*sites)
     for pg in sites:
         pg.destroy()
@@ -293,6 +348,25 @@ def file_moved_into_source(a, b):
     check_kept(done, f"{b.mount}/inbox", files)
 
 
+def ancestor_renamed(a, b):
+    files = private_source(f"{b.mount}/first/in")
+    wait_for_sync(b, a)
+    with paused(a, b):
+        os.rename(f"{b.mount}/first", f"{b.mount}/second")
+        done = sync(a, f"{b.mount}/second/in/", f"{a.mount}/first")
+    check_private(done, f"{b.mount}/second/in", files)
+
+
+def mirror_of_whole_volume(a, b):
+    fill(f"{b.mount}/tree")
+    options = ["--delete", "--exclude", "/whole", "claudefs://default/", f"{a.mount}/whole"]
+    for _ in range(2):
+        wait_for_sync(a, b, a)
+        check_mirrored(sync(b, *options), f"{b.mount}/tree", f"{a.mount}/whole/tree")
+        directory, = (path for path in Path(b.mount, "tree").iterdir() if path.is_dir())
+        directory.rename(f"{directory}-renamed")
+
+
 def unused_mount_is_down(a, b):
     fill(f"{b.mount}/elsewhere")
     Path(a.work, "notes").write_text("local")
@@ -306,7 +380,8 @@ def unused_mount_is_down(a, b):
 def lagging_sites(work):
     sites = start(work, "lag-a", "lag-b")
     pair(*sites)
-    for case in (source_not_yet_there, renamed_with_excluded_files, file_moved_into_source, unused_mount_is_down):
+    for case in (mirror_of_whole_volume, source_not_yet_there, renamed_with_excluded_files, file_moved_into_source,
+                 ancestor_renamed, unused_mount_is_down):
         case(*sites)
     for pg in sites:
         pg.destroy()

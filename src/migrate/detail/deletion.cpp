@@ -180,7 +180,7 @@ Task<Result<bool>> remove_tree(Run& run, Folder& parent, Entry entry, std::strin
   if (is_lost_and_found(entry.name) || is_same_directory(entry, run.source_directory_entry, true))
     co_return false;
   if (entry.is_mount_point) co_return fail(Errc::busy, "it is a mount point; unmount it, or use --exclude");
-  co_await check_not_replica(run, entry, path, Removal::deletion);
+  co_await check_not_replica(run, entry, path, nullptr);
   bool is_empty = true;
   if (entry.is_directory()) {
     co_await make_changeable(run, parent, entry);

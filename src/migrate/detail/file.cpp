@@ -22,7 +22,7 @@ Task<Result<bool>> is_current(Run& run, const Item& item, const Entry& copy) {
 }
 
 Task<Result<void>> check_replaceable(Run& run, const Item& item, std::optional<Entry> old) {
-  if (old && !old->is_directory()) co_await check_not_replica(run, *old, item.path, Removal::replacement);
+  if (old && !old->is_directory()) co_await check_not_replica(run, *old, item.path, &item.source);
   if (!old || !old->is_directory() || run.options.delete_extra || !run.to_posix) co_return Result<void>();
   co_return fail(Errc::is_directory, "the destination has a directory of this name; --delete replaces it");
 }

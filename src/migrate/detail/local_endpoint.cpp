@@ -143,9 +143,9 @@ class LocalEndpoint final : public Endpoint {
       return std::move(found->directory);
     });
   }
-  Task<std::vector<std::string>> inner_volumes(std::string directory, std::string top,
-                                               const Filter* filter) override {
-    return blocking(env_, [directory, top, filter] { return find_inner_volumes(directory, top, *filter); });
+  Task<std::vector<InnerMount>> inner_mounts(std::string directory, std::string top,
+                                             const Filter* filter) override {
+    return blocking(env_, [directory, top, filter] { return find_inner_mounts(directory, top, *filter); });
   }
 
  private:

@@ -180,15 +180,15 @@ std::optional<MountedDirectory> locate_mounted(const std::string& directory) {
   return found;
 }
 
-std::vector<std::string> find_inner_volumes(const std::string& directory, const std::string& top,
-                                            const Filter& filter) {
+std::vector<InnerMount> find_inner_mounts(const std::string& directory, const std::string& top,
+                                          const Filter& filter) {
   std::error_code unresolved;
   const std::string path = with_final_slash(std::filesystem::canonical(directory, unresolved));
   if (unresolved) return {};
   const std::vector<MountedTree> trees = trees_of(read_mount_table(), path, top, filter);
-  std::vector<std::string> found;
+  std::vector<InnerMount> found;
   for (const MountedTree& mount : std::span(trees).subspan(1))
-    if (mount.is_claudefs) found.push_back(mount.point.substr(path.size()));
+    found.push_back({mount.point.substr(path.size()), mount.is_claudefs});
   return found;
 }
 

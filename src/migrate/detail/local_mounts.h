@@ -31,13 +31,13 @@ Task<Result<void>> check_local_mounts(runtime::Env& env, std::string source, Loc
 // pairing is then unknown. After any other failure, the volume counts as paired.
 client::SiteIdentity site_of(const MountedTree& mount, const Result<std::string>& attribute);
 
-// Endpoint::locate and Endpoint::inner_volumes for this machine. They block.
+// Endpoint::locate and Endpoint::inner_mounts for this machine. They block.
 struct MountedDirectory {
   VolumeDirectory directory;
   std::optional<LocalFd> root;  // in place of VolumeDirectory::root
 };
 std::optional<MountedDirectory> locate_mounted(const std::string& directory);
-std::vector<std::string> find_inner_volumes(const std::string& directory, const std::string& top,
-                                            const Filter& filter);
+std::vector<InnerMount> find_inner_mounts(const std::string& directory, const std::string& top,
+                                          const Filter& filter);
 
 }  // namespace claudefs::migrate

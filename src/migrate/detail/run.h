@@ -1,6 +1,8 @@
 // The state of one sync(), and its steps.
 #pragma once
 
+#include <set>
+
 #include "migrate/sync.h"
 #include "runtime/pacer.h"
 #include "runtime/scope.h"
@@ -59,8 +61,10 @@ struct LinkGroup {
 // A part of one side that lies in a ClaudeFS volume. Paths of directories end with a slash.
 struct VolumeTree {
   VolumeDirectory directory;
-  std::string prefix;               // its path from the root of the transfer
-  std::optional<std::string> path;  // in the volume; only if lookups from the volume's root confirm it
+  std::string prefix;  // its path from the root of the transfer
+  std::string path;    // in the volume; empty if unknown
+  // Lookups from the volume's root have led to the directory. Otherwise `path` may only forbid a change.
+  bool is_confirmed = false;
 };
 
 // Parts of the two sides that may be sites of one volume.
@@ -74,8 +78,12 @@ struct Replicas {
   std::vector<VolumeTree> source, destination;
   std::vector<SitePair> pairs;
   std::string root_path;
-  std::optional<Result<void>> scanned;  // the source, for `marks`; only when they are needed
+  std::vector<std::string> root_names;  // some of the source's root
+  // The source is scanned only when `marks` are needed.
+  std::optional<Result<void>> scanned;
   std::vector<u64> marks;
+  std::optional<Error> unread;          // why a part that is not excluded has no marks
+  std::set<std::string> mount_parents;  // paths in the source, with a final slash
 };
 
 struct Run {
@@ -161,14 +169,20 @@ Task<Result<bool>> is_destination_directory(Run& run, Entry directory, Folder& o
 // Writes a temporary file of this size, and returns whether `watched`, which may be null, shows it too.
 Task<Result<bool>> write_probe(Run& run, Folder& folder, u64 bytes, Folder* watched);
 
-// replicas.cpp
+// site_pairs.cpp
 // The directories are those that were opened for `root`.
-Task<void> find_replicas(Run& run, Item root, std::string source_directory, Side destination);
+Task<void> find_site_pairs(Run& run, Item root, std::string source_directory, Side destination);
+// The entry at a path of the volume. Nothing if that side cannot show it, for whatever reason.
+Task<std::optional<Entry>> find_in_volume(const VolumeTree* tree, std::string path);
+
+// replicas.cpp
 // Fails if this path of the destination is that of the source at another site, or lies in it.
 Result<void> check_outside_replica(const Run& run, const std::string& path);
-enum class Removal : u8 { deletion, replacement };
 // Fails unless the removal of this entry of the destination leaves the source whole at its own site.
-Task<Result<void>> check_not_replica(Run& run, Entry entry, std::string path, Removal removal);
+// `successor` is the source's entry that replaces it, or null.
+Task<Result<void>> check_not_replica(Run& run, Entry entry, std::string path, const Entry* successor);
+// Fails if `copy`, the directory that `item` would be copied into, may be the source's root at another site.
+Task<Result<void>> check_not_root_replica(Run& run, const Item& item, Entry copy);
 
 // attributes.cpp
 bool has_same_time(meta::Time source, meta::Time copy);

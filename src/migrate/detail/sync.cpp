@@ -131,7 +131,7 @@ Task<Result<void>> sync(runtime::Env& env, Side source, Side destination, SyncOp
     co_return fail(of_side("destination", destination.path, opened.error()));
   roots.item.to = roots.to.get();
   run.destination_name = roots.item.name == "." ? last_component(destination.path) : roots.item.name;
-  co_await find_replicas(run, roots.item, place_of(source.path).directory, directory);
+  co_await find_site_pairs(run, roots.item, place_of(source.path).directory, directory);
   co_await run_passes(run, roots.item);
   Result<void> durable;
   if (!run.options.dry_run) durable = co_await destination.endpoint->sync().result();

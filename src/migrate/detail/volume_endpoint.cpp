@@ -1,6 +1,6 @@
 #include <fcntl.h>
 
-#include <filesystem>
+#include <ranges>
 
 #include "access/path/tree.h"
 #include "client/directory_paths.h"
@@ -263,7 +263,12 @@ class VolumeEndpoint final : public Endpoint {
  private:
   // With a final slash. If the ancestors cannot be listed, it is the path as given, with its links.
   Task<std::string> path_without_links(std::string directory, InodeId meant) {
-    std::string given = std::filesystem::path("/" + directory + "/").lexically_normal();
+    std::string given = "/";
+    for (const auto part : std::views::split(directory, '/')) {
+      const std::string_view name(part);
+      if (name == ".." && given != "/") given.resize(given.rfind('/', given.size() - 2) + 1);
+      if (!name.empty() && name != "." && name != "..") given.append(name).push_back('/');
+    }
     const Result<meta::Inode> direct = co_await volume_.files.resolve(given, volume_.caller);
     if (direct && direct->id == meant) co_return given;
     client::DirectoryPaths paths(volume_.files);

@@ -46,6 +46,7 @@ Task<Result<Prepared>> prepare_directory(Run& run, const Item& item) {
   std::optional<Entry> copy = co_await find_copy(item);
   if (copy && copy->is_directory()) {
     if (run.is_below_root(item)) co_await check_not_source(run, *item.to, *copy);
+    if (run.is_below_root(item)) co_await check_not_root_replica(run, item, *copy);
     co_await load_xattrs(run, *item.to, *copy);
     Change change = difference(run, item.source, *copy);
     if (run.options.shards > 1) change.accessed = change.modified = std::nullopt;  // other shards are at work
@@ -59,7 +60,7 @@ Task<Result<Prepared>> prepare_directory(Run& run, const Item& item) {
     }
     co_return Prepared{co_await item.to->open(*copy)};
   }
-  if (copy) co_await check_not_replica(run, *copy, item.path, Removal::replacement);
+  if (copy) co_await check_not_replica(run, *copy, item.path, &item.source);
   Prepared prepared;
   if (!run.options.dry_run) {
     if (copy && run.to_posix) {
