@@ -13,6 +13,7 @@ class Violation(Exception):
 
     def __init__(self, promise, kind, detail):
         super().__init__(f"{promise}: {kind}: {detail}")
+        self.promise = promise
         self.signature = f"{promise}: {kind}"
 
 
@@ -21,14 +22,15 @@ def require(condition, promise, kind, detail):
         raise Violation(promise, kind, detail)
 
 
-def eventually(check, limit=PATIENCE):
-    """For what the manual promises only after a delay. Repeats the check until it raises no Violation."""
+def eventually(check, limit=PATIENCE, only=None):
+    """For what the manual promises only after a delay. Repeats the check until it raises no Violation.
+    With `only`, a violation of another promise counts at once."""
     end, pause = time.monotonic() + limit, 0.2
     while True:
         try:
             return check()
-        except Violation:
-            if time.monotonic() > end:
+        except Violation as violation:
+            if time.monotonic() > end or only not in (None, violation.promise):
                 raise
         time.sleep(pause)
         pause = min(pause * 1.5, 5)

@@ -2,7 +2,7 @@
 from product.feature import Feature
 from product.model.users import NOBODY, PEOPLE
 from product.promises.access import probe
-from product.violation import ACCESS, TRUTH, require
+from product.violation import ACCESS, CONTENT, TRUTH, eventually, require
 from product.world import succeeded
 
 feature = Feature(__name__)
@@ -30,6 +30,12 @@ def mount(world, volume, file, where):
                      "--metrics=off")
 
 
+def probe_client(where, volume, way, is_read_only, last, has_new_rights):
+    """The servers apply new rights "within seconds", and may deny a granted read until then."""
+    limit = 10 if has_new_rights else 0
+    eventually(lambda: probe(where, volume.root, way, is_read_only, mapping(last)), limit, CONTENT)
+
+
 @feature.action(2)
 def enrol(world, pick):
     """It can do no more than its users may, and nothing in other volumes."""
@@ -49,7 +55,7 @@ def enrol(world, pick):
         world.refused(None, "trash list", "--volume", other.name, "--cluster", file)
     done = mount(world, volume, file, where)
     require(not done.code, ACCESS, "a client cannot mount its volume", done.err)
-    probe(where, volume.root, "an enrolled client", is_read_only, mapping(last))
+    probe_client(where, volume, "an enrolled client", is_read_only, last, options != first)
     world.must("claudefs", "umount", where)
     world.admin(site, "client revoke", name, "--yes")
 
@@ -82,7 +88,7 @@ def share_token(world, pick):
         succeeded(boot(2))
         world.must("mkdir", where)
         succeeded(mount(world, volume, f"{where}-2.toml", where))
-        probe(where, volume.root, "a client with a shared token", is_read_only, mapping(last))
+        probe_client(where, volume, "a client with a shared token", is_read_only, last, options != first)
         world.must("claudefs", "umount", where)
         world.admin(site, "client revoke", name, "--yes")
     require(boot(3).code, ACCESS, "a shared token admits a revoked or foreign address", name)
