@@ -668,15 +668,15 @@ def clear_up(work):
 class Prober:
     """Does a small operation on a mount every 20 ms, in a process of its own, and knows the longest time without one."""
 
-    def __init__(self, directory, least=0):
+    def __init__(self, directory):
         os.makedirs(directory, exist_ok=True)
-        self.process = subprocess.Popen([sys.executable, os.path.join(HERE, "prober.py"), directory, str(least)],
-                                        stdout=subprocess.PIPE, stdin=subprocess.DEVNULL, start_new_session=True)
+        self.process = subprocess.Popen([sys.executable, os.path.join(HERE, "prober.py"), directory], stdout=subprocess.PIPE,
+                                        stdin=subprocess.DEVNULL, start_new_session=True)
         ready = select.select([self.process.stdout], [], [], 30)[0]
         check(ready and self.process.stdout.readline() == b"ready\n", "the prober does not get its first operations done in 30 s")
 
     def stop(self):
-        """Waits for `least` operations. Gives {operations, late (those that this took), longest_gap (s), errors[]}."""
+        """{operations, longest_gap (s), errors[]}"""
         self.process.send_signal(signal.SIGTERM)
         try:
             out, _ = self.process.communicate(timeout=60)

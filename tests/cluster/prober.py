@@ -1,6 +1,5 @@
-"""usage: prober.py DIRECTORY LEAST. Until SIGTERM, and at least LEAST times: every 20 ms one small operation, over 16
-directories (and so over most shards); then prints how many there were, how many began after the signal, the longest
-time between the ends of two, and every error."""
+"""usage: prober.py DIRECTORY. Until SIGTERM: every 20 ms one small operation, over 16 directories (and so over most
+shards); then prints how many there were, the longest time between the ends of two, and every error."""
 import json
 import os
 import signal
@@ -39,14 +38,13 @@ def operations(base):
 def main():
     stopped = []
     signal.signal(signal.SIGTERM, lambda *_: stopped.append(True))
-    base, least, late = sys.argv[1], int(sys.argv[2]), 0
+    base = sys.argv[1]
     longest, longest_at, count, errors = 0.0, 0.0, 0, []
     ops = operations(base)
     next(ops)
     print("ready", flush=True)
     begin = last = time.monotonic()
-    while not stopped or count < least:
-        late += bool(stopped)
+    while not stopped:
         try:
             next(ops)
         except OSError as error:
@@ -64,8 +62,7 @@ def main():
             longest, longest_at = now - last, last - begin
         last = now
         time.sleep(PERIOD)
-    print(json.dumps({"operations": count, "late": late, "longest_gap": longest, "at": longest_at, "errors": errors}),
-          flush=True)
+    print(json.dumps({"operations": count, "longest_gap": longest, "at": longest_at, "errors": errors}), flush=True)
 
 
 main()

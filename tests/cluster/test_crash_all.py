@@ -3,16 +3,14 @@ import os
 import subprocess
 import sys
 import time
-from pathlib import Path
 
 import crash_writer
 import trees
-from lib import HERE, Failure, Playground, check, check_timing, kill_group, note, wait_for
+from lib import HERE, Failure, Playground, check, kill_group, note
 
 SCENARIO = {"area": "nodes", "limit": 240, "gate": True}
 
 WRITERS = 6
-TOO_FEW_STEPS = WRITERS * 3
 
 
 def read_everything(root):
@@ -29,11 +27,6 @@ def read_everything(root):
     return count
 
 
-def acknowledged_steps(jobs):
-    journals = [Path(journal) for _, _, journal, _ in jobs]
-    return sum(journal.read_text().count("ack ") for journal in journals if journal.exists())
-
-
 def one_crash(pg, work, turn, seconds):
     base = os.path.join(pg.mount, "crash-%d" % turn)
     os.mkdir(base)
@@ -45,9 +38,6 @@ def one_crash(pg, work, turn, seconds):
                                    stderr=subprocess.DEVNULL, start_new_session=True)
         jobs.append((process, directory, journal, seed))
     time.sleep(seconds)
-    early = acknowledged_steps(jobs)
-    check_timing(early > TOO_FEW_STEPS, "only %d steps were acknowledged in %.1f s" % (early, seconds))
-    wait_for(lambda: acknowledged_steps(jobs) > TOO_FEW_STEPS, 60, "enough acknowledged steps", 0.05)
     ended = [j[3] for j in jobs if j[0].poll() is not None]
     check(pg.kill_everything() == pg.nodes + 1, "not every process ran when all were to be killed")
     for process, *_ in jobs:
@@ -64,7 +54,7 @@ def one_crash(pg, work, turn, seconds):
         acknowledged += acks
     if errors:
         raise Failure("after crash %d, of %d acknowledged steps:\n%s" % (turn, acknowledged, "\n".join(errors[:10])))
-    check(acknowledged > TOO_FEW_STEPS, "only %d acknowledged steps were compared" % acknowledged)
+    check(acknowledged > WRITERS * 3, "only %d steps were acknowledged in %.1f s" % (acknowledged, seconds))
     entries = read_everything(pg.mount)
     note("crash %d: %d acknowledged steps all there; up again in %.1f s; %d entries read" % (turn, acknowledged, took, entries))
     return acknowledged

@@ -68,7 +68,7 @@ def one_kill(pg, work, turn):
     base = os.path.join(pg.mount, "kill-%d" % turn)
     os.mkdir(base)
     jobs = start_writers(base, work, turn)
-    prober = Prober(os.path.join(base, "probe"), least=21)
+    prober = Prober(os.path.join(base, "probe"))
     time.sleep(0.7)
     node, led = busiest(pg)
     os.kill(pg.node_pid(node), signal.SIGKILL)
@@ -77,7 +77,7 @@ def one_kill(pg, work, turn):
     pg.start(node)
     steps = end_writers(pg, jobs)
     check(not probed["errors"], "operations failed when node %d died: %s" % (node, probed["errors"][:5]))
-    check_timing(not probed["late"], "the prober was %d operations short" % probed["late"])
+    check(probed["operations"] > 20, "only %d operations were probed" % probed["operations"])
     check_timing(probed["longest_gap"] <= LONGEST_GAP, "node %d, leader of %d shards, was killed: %.2f s without an operation; at most %.0f s is allowed" % (
         node, led, probed["longest_gap"], LONGEST_GAP))
     shutil.rmtree(base)

@@ -17,7 +17,7 @@ def entries(directory):
 
 def one_death(pg, source, count, node):
     target = os.path.join(pg.mount, "copy-%d" % node)
-    prober = Prober(os.path.join(pg.mount, "probe-%d" % node), least=21)
+    prober = Prober(os.path.join(pg.mount, "probe-%d" % node))
     copier = subprocess.Popen(["cp", "-a", source, target], stderr=subprocess.PIPE, start_new_session=True)
     wait_for(lambda: os.path.isdir(target), 30, "the copy's first directory")
     wait_for(lambda: entries(target) > count // 10, 30, "a tenth of the copy", every=0.05)
@@ -32,7 +32,7 @@ def one_death(pg, source, count, node):
     time.sleep(1.0)
     probed = prober.stop()
     check(not probed["errors"], "operations failed when node %d died: %s" % (node, probed["errors"][:5]))
-    check_timing(not probed["late"], "the prober was %d operations short" % probed["late"])
+    check(probed["operations"] > 20, "only %d operations were probed" % probed["operations"])
     check(entries(target) == count, "the copy has %d of %d entries" % (entries(target), count))
     trees.compare(source, target)
     # A fresh client has nothing cached: what it reads comes from the two nodes that live.
