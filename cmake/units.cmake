@@ -5,6 +5,25 @@
 # private names must be unique in their module. A unit names its files relative to src/, so that every clone shares one
 # compiler cache. Daily work (preset `dev`) compiles each file alone, with a precompiled header.
 option(CLAUDEFS_UNITY "Compile the files of a module together: for builds from nothing" ON)
+
+# Ninja counts only cores, but a large unit takes the compiler about 3 GiB, and the large ones start together.
+set(CLAUDEFS_BUILD_MEMORY "" CACHE STRING "GiB that the compilers may use together (default: the machine's memory)")
+if(CLAUDEFS_UNITY)
+  if(CLAUDEFS_BUILD_MEMORY STREQUAL "")
+    cmake_host_system_information(RESULT mebibytes QUERY TOTAL_PHYSICAL_MEMORY)
+  elseif(CLAUDEFS_BUILD_MEMORY MATCHES "^[0-9]+$")
+    math(EXPR mebibytes "${CLAUDEFS_BUILD_MEMORY} * 1024")
+  else()
+    message(FATAL_ERROR "CLAUDEFS_BUILD_MEMORY is '${CLAUDEFS_BUILD_MEMORY}': give a whole number of GiB, such as 8")
+  endif()
+  math(EXPR compilers "${mebibytes} / 3072")
+  if(compilers EQUAL 0)  # to Ninja, 0 means no limit
+    set(compilers 1)
+  endif()
+  set_property(GLOBAL APPEND PROPERTY JOB_POOLS units=${compilers})
+  set(CMAKE_JOB_POOL_COMPILE units)
+endif()
+
 function(claudefs_units out name)
   if(NOT CLAUDEFS_UNITY)
     set(${out} ${ARGN} PARENT_SCOPE)
