@@ -243,7 +243,17 @@ void Staged::upgrade(Deadline deadline) {
   if (executable_ == executable_stamp() || !is_mounted()) return;
   Command command = claudefs({"mount", "--replace", staging});
   command.must_finish = true;
-  must_run(command, deadline);
+  try {
+    must_run(command, deadline);
+  } catch (const Failure& failure) {
+    // A mount of 0.4.0 or earlier reports a loss to this command, and then no longer to the unmount.
+    if (std::string_view(failure.what()).contains("writes to the mount may be lost")) {
+      loss = "the mount has reported before its upgrade that writes may be lost: see " +
+             (directory_ / "log").string();
+      save();
+    }
+    throw;
+  }
   executable_ = executable_stamp();
   save();
   log_line(id_ + ": the mount is upgraded");

@@ -13,8 +13,10 @@ from unittest import mock
 from bad_cluster import one_line
 from lib import (IS_ROOT, Failure, Playground, Skip, call, check, claudefs, kill_mount, living, must, noise, release,
                  wait_for)
+from test_enrolment import Client
 
-SCENARIO = {"area": "client", "limit": 400, "gate": ["killed_afterwards", "helper", "bind_mount", "timeout_zero"]}
+SCENARIO = {"area": "client", "limit": 400, "gate": ["killed_afterwards", "helper", "bind_mount", "timeout_zero",
+                                                     "older_conflict", "forced_status"]}
 CLONE_NEWNS = 0x20000
 FILES = 10
 
@@ -24,7 +26,7 @@ def run(context):
         raise Skip("needs root, for umount(8)")
     pg = Playground(context.work, nodes=1).up()
     for step in (killed_afterwards, idle, helper, bind_mount, timeout_zero, previous_release, long_outage,
-                 conflict, playground_down):
+                 conflict, older_conflict, forced_status, revoked_and_killed, playground_down):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=150)
     return f"{len(context.steps.results)} steps"
@@ -160,6 +162,59 @@ def previous_release(pg):
     job.kill()
     job.verify()
     pg.destroy()
+
+
+def lose_write(pg, pid, mine, theirs):
+    """The mount of `pid` writes `mine`, and stands still while another one writes that file as `theirs`."""
+    file = open(mine, "wb", buffering=0)
+    os.fsync(file.fileno())
+    file.write(b"mine")
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        theirs.write_text("theirs")
+    finally:
+        os.kill(pid, signal.SIGCONT)
+    wait_for(lambda: list(Path(pg.mount).glob("lost+found-*/changes.txt")), 60, "the replay")
+    with contextlib.suppress(OSError):
+        file.close()
+
+
+def older_conflict(pg):
+    """A mount of an earlier release reports a conflict to `mount --replace`, and then to nobody."""
+    releases = {name: release(name) for name in ("CLAUDEFS_LATEST", "CLAUDEFS_0_4_0")}
+    pg = Playground(pg.work, "older", nodes=1, size="1GiB").up().admit_older_clients()
+    for name, older in releases.items():
+        with mock.patch.dict(os.environ, CLAUDEFS_BIN=older):
+            job = Job(pg, name, "uring=off")
+        lose_write(pg, job.pid(), job.directory / "contested", Path(pg.mount, name, "contested"))
+        one_line(call([claudefs(), "mount", "--replace", job.mount]), "may be lost", "changes conflicted", code=1)
+        must([claudefs(), "mount", "--replace", job.mount])
+        pg.umount(job.mount)
+        for recovery in Path(pg.mount).glob("lost+found-*"):
+            shutil.rmtree(recovery)
+    pg.destroy()
+
+
+def forced_status(pg):
+    """With --detailed-status, 0 always means that the writes are durable."""
+    job = Job(pg, "status")
+    done = call([claudefs(), "umount", "--detailed-status", "--lazy", job.mount])
+    check(done.code == 2 and "--lazy" in done.err and os.path.ismount(job.mount), f"--lazy is accepted: {done.err}")
+    done = call([claudefs(), "umount", "--detailed-status", "--force", job.mount])
+    check(done.code == 3 and not os.path.ismount(job.mount), f"--force exits with {done.code}: {done.err}")
+
+
+def revoked_and_killed(pg):
+    """The successor of a revoked mount reports the revocation, and not an outage that could end."""
+    client = Client(pg, "revoked", "--root")
+    job = Job(pg, "revoked", mount=client.mount("default", "--pid-file", f"{pg.directory}/revoked.pid"))
+    with outage(pg, [job]):
+        os.kill(job.pid(), signal.SIGSTOP)
+    must([claudefs(), "client", "revoke", "revoked", "--cluster", pg.cluster_file])
+    os.kill(job.pid(), signal.SIGKILL)
+    one_line(call([claudefs(), "umount", "--detailed-status", "--timeout", "90", job.mount], 120), "revoked", code=4)
+    must([claudefs(), "umount", "--force", job.mount])
+    wait_for(lambda: not job.pid(), 60, "the exit of the successor")
 
 
 def conflict(pg):

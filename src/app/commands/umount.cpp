@@ -112,6 +112,7 @@ Result<void> run(const UmountFlags& options, int* status) {
     sync.abandon();
     TRY(access::fuse::unmount_by_force(where));
     sync.abandon_successor();
+    *status = kMayBeLost;
     return {};
   }
   if (options.lazy)
@@ -144,8 +145,10 @@ void add_umount(Cli& cli) {
       ->add_option("--timeout", options->timeout_seconds,
                    "seconds to wait for writes to become durable; 0: no limit")
       ->capture_default_str();
-  command->add_flag("--detailed-status", options->detailed_status,
-                    "exit with 3 if writes may be lost, and with 4 if the mount's certificate was revoked");
+  command
+      ->add_flag("--detailed-status", options->detailed_status,
+                 "exit with 3 if writes may be lost, and with 4 if the mount's certificate was revoked")
+      ->excludes("--lazy");
   command->add_flag("--read-only,-r", options->read_only, "if it is in use, remount it read-only");
   command->add_flag("--verbose,-v", options->verbose, "print what is unmounted");
   command->add_flag("--no-mtab,-n")->description("accepted for umount(8); there is no mtab to write");

@@ -8,6 +8,7 @@
 #include "app/mount/thread_states.h"
 #include "app/mount/unmount_sync.h"
 #include "base/log.h"
+#include "wire/codec.h"
 
 namespace claudefs::app {
 namespace {
@@ -26,6 +27,15 @@ void open_successor_socket(Mount& mount) {
       });
 }
 
+// As a serving process does, so that an unmount can tell a refusal from an outage. This does not block.
+void report_refusal(Mount& mount, const Error& refusal) {
+  if (mount.abandoned || !mount.recovery->has_pending_changes()) return;
+  for (const int connection : std::exchange(mount.waiting_commands, {})) {
+    (void)send_message(connection, wire::encode(MountAnswer{.code = refusal.code, .error = refusal.text}));
+    ::close(connection);
+  }
+}
+
 // Retries until the client has started, or has failed in a way that waiting cannot mend.
 runtime::Task<void> reconnect(Mount& mount, client::ClusterMount* client,
                               runtime::Promised<Result<void>>* done, std::string* last_error) {
@@ -34,6 +44,7 @@ runtime::Task<void> reconnect(Mount& mount, client::ClusterMount* client,
     Result<void> started = co_await client->start().result();
     const Errc code = started ? Errc::ok : started.error().code;
     if (code == Errc::access_denied || code == Errc::wrong_version) mount.recovery->note_refusal();
+    if (code == Errc::access_denied) report_refusal(mount, started.error());
     if (started || code == Errc::wrong_cluster || code == Errc::not_found || code == Errc::stale) {
       done->set(std::move(started));
       co_return;

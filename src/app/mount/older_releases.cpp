@@ -51,6 +51,20 @@ struct OlderHandover {
   }
 };
 
+// A process that refuses for lost changes reports them only here, and without an error code.
+Result<void> check_offered(const OlderHandover& from) {
+  constexpr std::array kLosses{"changes conflicted after an outage", "a change is lost",
+                               "the session expired before", "the write-back of a closed file failed",
+                               "the mount's process died and left damaged state"};
+  if (from.refusal.empty()) return {};
+  if (std::ranges::none_of(kLosses, [&](const char* loss) { return from.refusal.starts_with(loss); }))
+    return fail(Errc::busy, from.refusal);
+  return fail(Errc::io_error,
+              fmt::format("writes to the mount may be lost: {}; its old process still serves it, so run this "
+                          "again",
+                          from.refusal));
+}
+
 void commit_as_records(const OlderHandover& from, client::RecordStore& store) {
   using client::RecordKind;
   std::vector<client::Record> records;
@@ -102,6 +116,7 @@ Result<void> say_taken(int connection, MountLife& life) {
 Result<TakenMount> take_older_mount(int connection, const Buffer& answer, int device,
                                     const std::string& number, const OptionsFromSaved& options_from) {
   TRY_ASSIGN(OlderHandover from, wire::decode<OlderHandover>(answer));
+  TRY(check_offered(from));
   TRY_ASSIGN(const cluster::ClusterSpec spec, manage::load_cluster_file(from.options.cluster_file));
   from.options.saved_spec = cluster::format_spec(spec);
   from.options.number = number;

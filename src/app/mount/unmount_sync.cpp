@@ -37,6 +37,12 @@ bool may_sync_later(const client::FileSystem& files, Errc code) {
                          code == Errc::connection_lost || code == Errc::no_space);
 }
 
+Result<MountAnswer> receive_answer(int connection, double deadline) {
+  if (!has_input_within(connection, deadline - monotonic_seconds())) return fail(Errc::timed_out);
+  TRY_ASSIGN(const Buffer body, receive_message(connection));
+  return wire::decode<MountAnswer>(body);
+}
+
 // Returns an errno. Uses a child process, because a call into a hung mount cannot be cancelled.
 int fsync_with_timeout(const std::string& path, double seconds) {
   const pid_t child = ::fork();
@@ -119,8 +125,9 @@ Result<int> UnmountSync::ask_successor(UnmountRequest kind) const {
 Result<void> UnmountSync::wait_for_successor() const {
   const double deadline = monotonic_seconds() + timeout_;
   while (const Result<int> connection = ask_successor(UnmountRequest::sync)) {
-    (void)has_input_within(*connection, deadline - monotonic_seconds());
+    const Result<MountAnswer> refusal = receive_answer(*connection, deadline);
     ::close(*connection);
+    if (refusal) return fail(refusal->code, refusal->error);
     if (monotonic_seconds() >= deadline)
       return fail(Errc::timed_out,
                   "the mount's process had died, and its successor still waits for the cluster");
@@ -160,25 +167,20 @@ Result<void> UnmountSync::request(UnmountRequest kind, double deadline) {
   // An older release sees a quota query. Without one it would list the whole trash.
   const MountQuestion question{.quota = {.asked = true}, .unmount = kind};
   TRY_ASSIGN(connection_, ask_mount(mounted_, question));
-  Result<MountAnswer> reply = receive(std::min(deadline, monotonic_seconds() + kMountProbeSeconds));
+  Result<MountAnswer> reply =
+      receive_answer(connection_, std::min(deadline, monotonic_seconds() + kMountProbeSeconds));
   if (!reply && reply.error().code == Errc::timed_out) {
     // A killed process keeps its socket while one of its threads hangs in the kernel.
     if (is_being_killed(peer_of(connection_))) return fail(Errc::connection_lost);
-    reply = receive(deadline);
+    reply = receive_answer(connection_, deadline);
   }
   if (!reply) return fail(reply.error());
   is_accepted_ = reply->unmount_accepted;
   return {};
 }
 
-Result<MountAnswer> UnmountSync::receive(double deadline) {
-  if (!has_input_within(connection_, deadline - monotonic_seconds())) return fail(Errc::timed_out);
-  TRY_ASSIGN(const Buffer body, receive_message(connection_));
-  return wire::decode<MountAnswer>(body);
-}
-
 Result<void> UnmountSync::receive_sync_result() {
-  const Result<MountAnswer> reply = receive(monotonic_seconds() + timeout_);
+  const Result<MountAnswer> reply = receive_answer(connection_, monotonic_seconds() + timeout_);
   if (!reply && reply.error().code == Errc::timed_out) return fail(reply.error());
   has_died_ = !reply;
   if (!reply) return fail(Errc::io_error, "the mount process ended before it had committed them");

@@ -17,8 +17,8 @@ runtime::Task<Result<void>> sync_until_durable(runtime::Env& env, client::FileSy
                                                const bool* abandoned);
 
 // A successor that does not serve yet, or only commits, has a socket for MountSocket::open() under this name.
-// It keeps connections open until it serves or exits. The mount's own name would not do: after an unmount it
-// belongs to the next mount with that number.
+// It keeps connections open until it serves or exits, and replies only if the cluster refuses its pending
+// changes. The mount's own name would not do: after an unmount it belongs to the next mount with that number.
 std::string successor_socket_name(const std::string& device, const std::string& mount_point);
 
 // In the command. These block.
@@ -39,12 +39,11 @@ class UnmountSync {
   void abandon();
   // After abandon() and the unmount: if the process had died, ends its successor.
   void abandon_successor();
-  // Returns when no successor is starting or committing. Errors: timed_out.
+  // Returns when no successor is starting or committing. Errors: timed_out, access_denied.
   Result<void> wait_for_successor() const;
 
  private:
   Result<void> request(UnmountRequest kind, double deadline);
-  Result<MountAnswer> receive(double deadline);
   Result<void> receive_sync_result();
   Result<void> sync_through_mount();
   Result<int> ask_successor(UnmountRequest kind) const;
