@@ -17,6 +17,7 @@ using namespace std::chrono_literals;
 constexpr int kRecordVersion = 1;
 constexpr auto kCredentialKept = 7 * 24h;  // Kubernetes may stage a volume again without attaching it again
 constexpr std::uint64_t kDefaultCacheBytes = 64 << 20, kMinCacheBytes = 1 << 20;
+constexpr const char* kUpgradeLog = "upgrade.log";
 constexpr const char* kCrashed = "the mount process died, so writes that were not synced may be lost";
 constexpr const char* kRevoked = "the volume was detached while it was mounted, so writes may be lost";
 
@@ -239,21 +240,26 @@ void Staged::bind(const std::string& path, Deadline deadline) const {
   if (!done.output.empty()) log_line(id_ + ": " + done.output);
 }
 
+// A mount of 0.4.0 or earlier reports a loss to `mount --replace`, and then no longer to the unmount. That
+// command may outlast its deadline or the driver, so its status is not enough.
+void Staged::note_loss_at_upgrade() {
+  if (!loss.empty() || !read_file(directory_ / kUpgradeLog).contains("writes to the mount may be lost"))
+    return;
+  loss = "the mount has reported before its upgrade that writes may be lost: see " +
+         (directory_ / "log").string();
+  save();
+}
+
 void Staged::upgrade(Deadline deadline) {
   if (executable_ == executable_stamp() || !is_mounted()) return;
   Command command = claudefs({"mount", "--replace", staging});
   command.must_finish = true;
-  try {
-    must_run(command, deadline);
-  } catch (const Failure& failure) {
-    // A mount of 0.4.0 or earlier reports a loss to this command, and then no longer to the unmount.
-    if (std::string_view(failure.what()).contains("writes to the mount may be lost")) {
-      loss = "the mount has reported before its upgrade that writes may be lost: see " +
-             (directory_ / "log").string();
-      save();
-    }
-    throw;
-  }
+  command.log = directory_ / kUpgradeLog;
+  const Outcome done = run(command, deadline);
+  note_loss_at_upgrade();
+  require(done.status.has_value(), "the upgrade has not ended in time: see `claudefs status`",
+          Code::DEADLINE_EXCEEDED);
+  require(done.status == 0, done.output, Code::UNAVAILABLE);
   executable_ = executable_stamp();
   save();
   log_line(id_ + ": the mount is upgraded");
@@ -281,6 +287,8 @@ void Staged::unmount(Deadline deadline) {
   // This detaches the copies that unrelated containers have inherited.
   if (has_process() && ::rmdir(staging.c_str()) == 0) ::mkdir(staging.c_str(), 0750);
   wait_for_exit(deadline);
+  note_loss_at_upgrade();
+  fs::remove(directory_ / kUpgradeLog);
   const std::string lost = std::exchange(loss, "");
   staging.clear();
   targets.clear();

@@ -1,35 +1,60 @@
 """The CSI driver upgrades a mount of 0.4.0, and unstaging still reports the writes that it had lost."""
+import shutil
 from pathlib import Path
 from types import SimpleNamespace
 
 from csi_driver import Driver, need_driver, refused
-from lib import Playground, release, wait_for
-from test_csi import Claim
+from lib import Playground, call, release, wait_for
+from test_csi import Claim, stopped
 from test_unmount import lose_write
 
-SCENARIO = {"area": "kubernetes", "limit": 200, "gate": True}
+SCENARIO = {"area": "kubernetes", "limit": 300, "gate": ["driver_killed"]}
 
 
 def run(context):
     need_driver()
     older = release("CLAUDEFS_0_4_0")
     pg = Playground(context.work, nodes=1, size="1GiB").up().admit_older_clients()
-    driver = Driver(context.work, "node", "--cluster", pg.cluster_file)
+    for step in (driver_stays, driver_killed):
+        if not context.only or step.__name__ in context.only:
+            context.steps.run(step.__name__, report_of_loss, pg, older, step, limit=140)
+    pg.destroy()
+    return f"{len(context.steps.results)} steps"
+
+
+def report_of_loss(pg, older, first_upgrade):
+    name = first_upgrade.__name__
+    driver = Driver(pg.work, name, "--cluster", pg.cluster_file)
     driver.kill()
     driver.start(older)
-    lab = SimpleNamespace(controller=driver, kubelet=Path(context.work, "kubelet"))
-    claim = Claim(lab, "default", driver).stage()
-    directory = claim.staging / "job"
-    directory.mkdir()
-    lose_write(pg, driver.mount_pid(claim.id), directory / "contested", Path(pg.mount, "job", "contested"))
+    claim = Claim(SimpleNamespace(controller=driver, kubelet=Path(pg.work, "kubelet")), "default", driver).stage()
+    (claim.staging / name).mkdir()
+    lose_write(pg, driver.mount_pid(claim.id), claim.staging / name / "contested", Path(pg.mount, name, "contested"))
     driver.kill()
-    driver.start()
-    wait_for(lambda: "changes conflicted" in driver.log.read_text(), 60, "the refusal of the upgrade")
-    driver.kill()
-    driver.start()  # or it would try again only after a minute
+    first_upgrade(driver, claim)
+    driver.start()  # the same driver would try again only after a minute
     wait_for(lambda: "is upgraded" in driver.log.read_text(), 60, "the upgrade")
     with refused("DATA_LOSS"):
         claim.unstage()
+    claim.stage().unstage()  # the loss is reported once
     driver.kill()
-    pg.destroy()
-    return "the loss is reported"
+    for recovery in Path(pg.mount).glob("lost+found-*"):
+        shutil.rmtree(recovery)
+
+
+def driver_stays(driver, _):
+    driver.start()
+    wait_for(lambda: "changes conflicted" in driver.log.read_text(), 60, "the refusal of the upgrade")
+    driver.kill()
+
+
+def driver_killed(driver, claim):
+    """The command outlasts the driver, and only then learns of the loss."""
+    def is_replacing():
+        return call(["pgrep", "-f", f"mount --replace {claim.staging}"]).code == 0
+
+    with stopped(driver.mount_pid(claim.id)):
+        driver.start()
+        wait_for(is_replacing, 60, "the start of the upgrade")
+        driver.kill()
+    wait_for(lambda: not is_replacing(), 60, "the refusal of the upgrade")

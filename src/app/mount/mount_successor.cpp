@@ -30,6 +30,7 @@ void open_successor_socket(Mount& mount) {
 // As a serving process does, so that an unmount can tell a refusal from an outage. This does not block.
 void report_refusal(Mount& mount, const Error& refusal) {
   if (mount.abandoned || !mount.recovery->has_pending_changes()) return;
+  if (mount.standby) return;  // the other site may still commit its changes
   for (const int connection : std::exchange(mount.waiting_commands, {})) {
     (void)send_message(connection, wire::encode(MountAnswer{.code = refusal.code, .error = refusal.text}));
     ::close(connection);

@@ -51,13 +51,20 @@ struct OlderHandover {
   }
 };
 
-// A process that refuses for lost changes reports them only here, and without an error code.
+// A process that refuses for lost changes reports them only here, with the text of any error and no code. So
+// each refusal counts as a loss, unless it is known to be none.
 Result<void> check_offered(const OlderHandover& from) {
-  constexpr std::array kLosses{"changes conflicted after an outage", "a change is lost",
-                               "the session expired before", "the write-back of a closed file failed",
-                               "the mount's process died and left damaged state"};
+  constexpr std::array kHarmless{"a mount with --failover cannot",
+                                 "requests come over io_uring",
+                                 "the mount is recovering",
+                                 "the mount is replaying",
+                                 "a copy to the passthrough cache",
+                                 "a request has not been answered",
+                                 "the servers do not answer",
+                                 "programs go on writing",
+                                 "a program has a failed write or lost lock"};
   if (from.refusal.empty()) return {};
-  if (std::ranges::none_of(kLosses, [&](const char* loss) { return from.refusal.starts_with(loss); }))
+  if (std::ranges::any_of(kHarmless, [&](const char* text) { return from.refusal.starts_with(text); }))
     return fail(Errc::busy, from.refusal);
   return fail(Errc::io_error,
               fmt::format("writes to the mount may be lost: {}; its old process still serves it, so run this "
