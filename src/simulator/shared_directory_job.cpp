@@ -10,6 +10,11 @@ namespace {
 
 constexpr u64 kSharingPrograms = 3, kSharingBursts = 4, kTurnsInBurst = 40, kTickets = 16;
 
+std::string shown_time(const client::Inode& directory) {
+  return fmt::format("{} {}.{:09}", client::is_estimate(directory) ? "the estimate" : "the exact",
+                     directory.modified.seconds, directory.modified.nanoseconds);
+}
+
 }  // namespace
 
 SharedDirectoryJob::SharedDirectoryJob(Cluster& cluster, std::string name, sim::RandomStream random,
@@ -144,7 +149,10 @@ Task<Result<void>> SharedDirectoryJob::stat(Program* self) {
   if (before &&
       (now.modified < before->modified || (client::is_estimate(*before) && now.modified == before->modified)))
     suspicions_.push_back(
-        {{{self, before_in}}, "the directory's mtime has run backwards, or may have missed a change"});
+        {{{self, before_in}},
+         fmt::format(
+             "the directory's mtime has run backwards, or may have missed a change: {} follows {}, at {} ms",
+             shown_time(now), shown_time(*before), cluster_.world().now().ns / 1'000'000)});
   co_return Result<void>();
 }
 
