@@ -63,6 +63,7 @@ class Driver:
     def __init__(self, work, name, *options, cgroups=()):
         if not Path(work, "csi_pb2.py").exists():
             must(["protoc", "-I", f"{ROOT}/csi", f"--python_out={work}", "csi.proto"])
+        if str(work) not in sys.path:
             sys.path += [str(work), "/usr/lib/python3/dist-packages"]  # python3 may not be the distribution's
         os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"  # its handlers can delay each command that a test starts
         self.api, self.grpc = importlib.import_module("csi_pb2"), importlib.import_module("grpc")
