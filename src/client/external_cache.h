@@ -84,6 +84,9 @@ class CacheAccess {
   InodeId place_of(InodeId parent, const std::string& name) const;  // the directory, or its fragment
   std::vector<InodeId> fragments_of(InodeId directory) const;
   bool covers_own_change(InodeId place) const;  // a lease that is older than this client's last change
+  // Call it after making a name without the cache's knowledge, since this client's changes recall no lease of
+  // its own.
+  Task<void> revoke_name(InodeId parent, std::string name);
 
   std::optional<OpenFileState> open_file(InodeId inode) const;  // nothing without handles, or in a snapshot
   // True if the size can change from `size` only through this client, or after a recall.

@@ -3,6 +3,7 @@ import json
 import os
 import stat
 import subprocess
+from pathlib import Path
 
 import trees
 from lib import Playground, call, check, claudefs, clean_environment, mib, must, note, tail, wait_for
@@ -67,6 +68,16 @@ def own_files_come_back(pg):
     check(not os.path.exists(other), "a user restored a file of root's")
     as_user("restore", path)
     check(open(path).read() == "kept" and os.stat(path).st_uid == user, "a user's file came back changed")
+    # The kernel may cache that a name is absent, and the mount itself does a user's restore.
+    for name, make in (("file", Path.touch), ("directory", Path.mkdir)):
+        entry = Path(home, name)
+        make(entry)
+        os.chown(entry, user, user)
+        must(["rm", "-r", entry])
+        must(["sync", home])
+        check(not entry.exists(), f"the {name} was not removed")
+        as_user("restore", "--recursive", str(entry))
+        check(entry.exists(), f"a restored {name} is missing when the command has returned")
     must(["rm", "-r", home], 30)
 
 
@@ -75,6 +86,8 @@ def run(context):
     files = make_tree(source, context.pick(150, 2000, 20000), context.size != "quick")
     pg = Playground(context.work, nodes=3, size="512MiB", trash_hours=24).up()
     second = pg.mount_again()
+    own_files_come_back(pg)  # first, while the mount has the leases that let the kernel cache names
+    trash(pg, "empty")
     tree, other = os.path.join(pg.mount, "tree"), os.path.join(second, "tree")
     trees.copy(source, tree)
 
@@ -98,8 +111,6 @@ def run(context):
     pg.kill(3)
     restore_all(pg, source, tree, other)
     pg.start(3)
-
-    own_files_come_back(pg)
 
     # A name that is taken stays; another place is found.
     big = os.path.join(tree, "shapes", "big")

@@ -216,7 +216,8 @@ Task<Result<InodeId>> Trash::make_directory(std::string path, Trashed like) {
   node.type = FileType::directory;
   node.mode = 0700;
   node.caller = caller_;
-  const Inode made = co_await files_.make_directory(std::move(node));
+  const Inode made = co_await files_.make_directory(node);
+  co_await files_.caching().revoke_name(node.parent, node.name);
   found_[path] = made.id;
   if (like.removed != meta::Hlc{}) {
     const Buffer mark = Buffer::copy_of(unfinished_mark(like));
@@ -310,6 +311,7 @@ Task<Result<void>> Trash::restore_one(const Trashed& entry, std::string target, 
   const InodeId parent = co_await directory_for(parent_of(target));
   co_await check_privacy(entry, target);
   co_await files_.restore_file(entry.inode, parent, name_of(target), caller_);
+  co_await files_.caching().revoke_name(parent, name_of(target));
   ++out->files;
   co_return Result<void>();
 }

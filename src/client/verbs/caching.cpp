@@ -85,6 +85,10 @@ InodeId CacheAccess::place_of(InodeId parent, const std::string& name) const {
   return state_.fragments.place_of(parent, name);
 }
 
+Task<void> CacheAccess::revoke_name(InodeId parent, std::string name) {
+  co_await state_.cache->revoke(place_of(parent, name), Recalled::not_held);
+}
+
 std::vector<InodeId> CacheAccess::fragments_of(InodeId directory) const {
   std::vector<InodeId> out;
   for (const meta::Fragment& fragment : state_.fragments.of(directory)) out.push_back(fragment.inode);
