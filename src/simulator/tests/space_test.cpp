@@ -237,21 +237,30 @@ TEST_F(ReservedSpace, a_write_outwaits_the_reservations_of_dead_clients) {
 }
 
 TEST_F(Space, buffered_bytes_keep_their_space_while_their_client_is_paused) {
-  client::OpenFlags flags;
-  flags.write = true;
-  const client::NewNode node{.parent = meta::kRootInode, .name = "slow", .mode = 0644};
-  const HandleId handle = run(files().create_file(node, flags)).value().handle;
-  client::FileSystem& slow = files();
-  add_mount();
-  ASSERT_EQ(try_save("first"), Errc::ok);
-  const auto on_slow = [&](auto task) {
-    return sim::run(cluster.world(), *machines[0].node, std::move(task)).value();
+  // Together the writers buffer more than the nodes keep back, and the rest fills within the pause.
+  constexpr u64 kWriters = 4, kSavedBefore = 20;
+  for (u64 i = 0; i < kWriters; ++i) add_mount();
+  for (u64 i = 0; i < kSavedBefore; ++i) ASSERT_EQ(try_save("first" + std::to_string(i)), Errc::ok);
+  const auto on = [&](u64 writer, auto task) {
+    return sim::run(cluster.world(), *machines[writer].node, std::move(task)).value();
   };
-  for (u64 i = 0; i < 4; ++i)
-    ASSERT_TRUE(on_slow(slow.write(handle, i * kFileBytes, content_of("slow" + std::to_string(i)))));
-  machines[0].node->pause(4s);
+  std::vector<HandleId> handles;
+  for (u64 writer = 0; writer < kWriters; ++writer) {
+    const client::NewNode node{
+        .parent = meta::kRootInode, .name = "slow" + std::to_string(writer), .mode = 0644};
+    handles.push_back(
+        on(writer, machines[writer].mount->files().create_file(node, {.write = true})).value().handle);
+  }
+  for (u64 writer = 0; writer < kWriters; ++writer) {
+    for (u64 i = 0; i < 4; ++i)
+      ASSERT_TRUE(
+          on(writer, machines[writer].mount->files().write(handles[writer], i * kFileBytes,
+                                                           content_of(fmt::format("slow{}.{}", writer, i)))));
+    machines[writer].node->pause(4s);
+  }
   for (int i = 0; try_save(std::to_string(i)) == Errc::ok; ++i) ASSERT_LT(i, 100);
-  EXPECT_TRUE(on_slow(slow.fsync(handle)));
+  for (u64 writer = 0; writer < kWriters; ++writer)
+    EXPECT_TRUE(on(writer, machines[writer].mount->files().fsync(handles[writer]))) << writer;
 }
 
 TEST_F(Space, a_full_cluster_refuses_at_once_until_the_trash_can_help) {
