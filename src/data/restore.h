@@ -42,7 +42,8 @@ struct LostContent {
 // Comes after that: what only the lost nodes had is gone for good.
 runtime::Task<Result<LostContent>> forget_flash(cluster::Router& router, ShardId shard);
 // Comes when all shards have ended the restore, and before anybody writes. Content that is written again is
-// then stored again, and not deduplicated against what is lost.
-runtime::Task<Result<void>> mark_unrestored_chunks(runtime::Env& env, cluster::Router& router);
+// then stored again, and not deduplicated against what is lost. Unlike forget_flash(), it also counts
+// the content whose references were under way between shards.
+runtime::Task<Result<LostContent>> mark_unrestored_chunks(runtime::Env& env, cluster::Router& router);
 
 }  // namespace claudefs::data

@@ -98,8 +98,13 @@ class Restore {
     co_await for_all_shards("ending", &Restore::end);
     if (parts_.only_reads) co_return report_;
     parts_.progress("marking lost content", 0, 0);
-    const Result<void> marked = co_await data::mark_unrestored_chunks(parts_.env, parts_.router).result();
+    const Result<data::LostContent> marked =
+        co_await data::mark_unrestored_chunks(parts_.env, parts_.router).result();
     if (!marked) report_.unmarked = marked.error();
+    if (marked && marked->bytes > report_.lost_bytes) {
+      report_.lost_segments = marked->segments;
+      report_.lost_bytes = marked->bytes;
+    }
     co_return report_;
   }
 

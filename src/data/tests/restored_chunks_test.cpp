@@ -51,4 +51,19 @@ TEST(RestoredChunks, LostChunksAndTheirDeltasAreStoredAgain) {
   EXPECT_EQ(rig.count_stored_anew(lost), lost.size());
 }
 
+TEST(RestoredChunks, ContentCountsAsLostAlsoIfItsReferencesWereUnderWay) {
+  ReducingRig rig;
+  rig.upload(noises(10, 90'000, 1));
+  rig.shards.hold(SegmentDelta::kKind);
+  rig.store(noises(10, 90'000, 100));
+  const meta::Hlc now = hlc_of(rig.env.wall_now());
+  for (u16 shard = 0; shard < rig.shards.count(); ++shard)
+    ASSERT_EQ(rig.shards.call(ShardId{shard}, ForgetFlash(), now).value().lost_segments, 0u);
+  rig.shards.release(SegmentDelta::kKind, now);
+  const LostContent lost = rig.wait(mark_unrestored_chunks(rig.env, rig.router)).value();
+  EXPECT_NE(lost.segments, 0u);
+  EXPECT_GE(lost.bytes, 900'000u);
+  EXPECT_LT(lost.bytes, 2 * 900'000u) << "what is in the store is not lost";
+}
+
 }  // namespace claudefs::data::tier_test

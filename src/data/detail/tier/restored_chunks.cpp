@@ -1,4 +1,5 @@
 // Marks the chunks that a restored cluster has lost, so that no writer deduplicates against them.
+#include <map>
 #include <set>
 
 #include "cluster/ask_shards.h"
@@ -17,6 +18,8 @@ using runtime::Task;
 constexpr int kDeliveryRounds = 3;
 constexpr runtime::Duration kDeliveredWithin = std::chrono::minutes(1);
 
+using LostSegments = std::map<SegmentId, u64>;  // with their live bytes
+
 Task<Result<void>> await_references(runtime::Env& env, cluster::Router& router) {
   for (int round = 0; round < kDeliveryRounds; ++round) {
     ShardStamps until = co_await stamp_shards(env, router);
@@ -25,25 +28,28 @@ Task<Result<void>> await_references(runtime::Env& env, cluster::Router& router) 
   co_return Result<void>();
 }
 
-Task<Result<std::set<SegmentId>>> find_lost_segments(cluster::Router& router) {
-  std::set<SegmentId> lost;
+Task<Result<LostSegments>> find_lost_segments(cluster::Router& router) {
+  LostSegments lost;
   for (u16 shard = 0; shard < router.shard_count(); ++shard) {
     Pages<AuditSegments> pages(router, ShardId{shard});
     while (co_await pages.next()) {
       FindStored ask;
-      for (const SegmentRecord& record : pages.page.records)
-        if (record.state == SegmentState::away && record.live_bytes > 0) ask.segments.push_back(record.id);
+      for (const SegmentRecord& record : pages.page.records) {
+        if (record.state != SegmentState::away || record.live_bytes <= 0) continue;
+        ask.segments.push_back(record.id);
+        lost[record.id] = static_cast<u64>(record.live_bytes);
+      }
       if (ask.segments.empty()) continue;
       const FindStoredReply stored = co_await router.call(ShardId{shard}, ask);
-      for (std::size_t i = 0; i < std::min(ask.segments.size(), stored.places.size()); ++i)
-        if (stored.places[i].blob == BlobId{}) lost.insert(ask.segments[i]);
+      for (std::size_t i = 0; i < ask.segments.size(); ++i)
+        if (i >= stored.places.size() || stored.places[i].blob != BlobId{}) lost.erase(ask.segments[i]);
     }
   }
   co_return lost;
 }
 
 Task<Result<std::set<codec::ChunkHash>>> find_lost_bases(runtime::Env& env, cluster::Router& router,
-                                                         const std::set<SegmentId>& segments,
+                                                         const LostSegments& segments,
                                                          const AuditChunksReply& page) {
   std::map<ShardId, FindChunks> asked;
   for (const AuditChunksReply::Row& row : page.rows)
@@ -59,8 +65,8 @@ Task<Result<std::set<codec::ChunkHash>>> find_lost_bases(runtime::Env& env, clus
 }
 
 // Page by page, because a whole volume may be lost.
-Task<Result<void>> mark_in_shard(runtime::Env& env, cluster::Router& router,
-                                 const std::set<SegmentId>& segments, ShardId shard) {
+Task<Result<void>> mark_in_shard(runtime::Env& env, cluster::Router& router, const LostSegments& segments,
+                                 ShardId shard) {
   Pages<AuditChunks> pages(router, shard);
   while (co_await pages.next()) {
     const std::set<codec::ChunkHash> bases = co_await find_lost_bases(env, router, segments, pages.page);
@@ -75,13 +81,16 @@ Task<Result<void>> mark_in_shard(runtime::Env& env, cluster::Router& router,
 
 }  // namespace
 
-Task<Result<void>> mark_unrestored_chunks(runtime::Env& env, cluster::Router& router) {
+Task<Result<LostContent>> mark_unrestored_chunks(runtime::Env& env, cluster::Router& router) {
   // If some messages do not arrive, most chunks can be marked all the same.
   const Result<void> delivered = co_await await_references(env, router).result();
-  const std::set<SegmentId> segments = co_await find_lost_segments(router);
+  const LostSegments segments = co_await find_lost_segments(router);
   for (u16 shard = 0; !segments.empty() && shard < router.shard_count(); ++shard)
     co_await mark_in_shard(env, router, segments, ShardId{shard});
-  co_return delivered;
+  co_await delivered;
+  LostContent lost{.segments = segments.size()};
+  for (const auto& [segment, bytes] : segments) lost.bytes += bytes;
+  co_return lost;
 }
 
 }  // namespace claudefs::data
