@@ -32,6 +32,12 @@ def all_in_one(pg):
     return True
 
 
+def after_startup(pg):
+    """A cluster that is starting has no alerts about its data."""
+    status = pg.status()
+    return status["cluster"]["state"] != "starting" and status
+
+
 def is_spread(pg):
     pg.is_whole()
     racks = told(pg, ["a", "b", "c"])
@@ -48,7 +54,8 @@ def run(context):
     check(pg.status()["redundancy"]["racks"] == [], "there are racks before anybody named one")
     label(pg, "xxxxx")
     wait_for(lambda: all_in_one(pg), 60, "the status says what is in one rack")
-    check(any("rack 'x'" in alert for alert in pg.status()["alerts"]), "no alert says that all is in one rack")
+    status = wait_for(lambda: after_startup(pg), 60, "the end of the startup")
+    check(any("rack 'x'" in alert for alert in status["alerts"]), "no alert says that all is in one rack")
     label(pg, "aabbc")
     status = wait_for(lambda: is_spread(pg), context.pick(180, 300, 600), "data and metadata in three racks", 1)
     check(not any("rack" in alert for alert in status["alerts"]), "alerts when all is spread: %s" % status["alerts"])
