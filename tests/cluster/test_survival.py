@@ -474,6 +474,30 @@ def oversized_cache(pg, _):
         return f"{oom_kills()} OOM kills"
 
 
+def slow_exit(pg, setup):
+    """The supervisor runs while the killed process still has all memory of the cgroup. It must not be killed too."""
+    large = noise("slow-exit", 100 * MIB)
+    Path(pg.mount, "large").write_bytes(large)
+    with memory_cgroup(pg.work, 96 * MIB) as (group, oom_kills):
+        mount = mount_in(group, pg, "slow-exit", "uring=off,cache=2GiB")
+        closed = Unsynced(mount, "slow-exit")
+        supervisor, core = mount.supervisor(), {min(os.sched_getaffinity(0))}
+        for thread in [supervisor, *os.listdir(f"/proc/{mount.pid()}/task")]:  # successors inherit it
+            os.sched_setaffinity(int(thread), core)
+        while oom_kills() < setup.kills:
+            closed.write(1)
+            with contextlib.suppress(OSError):  # lets the supervisor preempt it, where Linux groups by session
+                Path(f"/proc/{mount.pid()}/autogroup").write_text("10")
+            with open(mount.path / "large", "rb") as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+                check(all(file.read(MIB) == large[at:at + MIB] for at in range(0, len(large), MIB)), "other bytes")
+        check(mount.supervisor() == supervisor, "the supervisor was killed")
+        closed.verify(mount.path, pg.mount)
+        mount.unmount()
+        os.unlink(f"{pg.mount}/large")
+        return f"{oom_kills()} OOM kills"
+
+
 # --- commands ---------------------------------------------------------------------------------------------------------
 
 def replace(mount):
@@ -732,7 +756,7 @@ def on_debian_12(*_):
 NEED_RESEND = (open_state, shared_file, workloads, four_reactors, synchronous_names, consistency, lifecycle,
                snapshot_directory, upgrades, just_mounted, stop_signals, after_the_claim, killed_in_outage,
                after_its_supervisor, during_handover, from_release, short_outage, long_outage, expired_session,
-               out_of_memory, group_oom_kill, oversized_cache, crashing_request, repeated_crashes)
+               out_of_memory, group_oom_kill, oversized_cache, slow_exit, crashing_request, repeated_crashes)
 ON_ANY_KERNEL = (with_failover, over_io_uring, without_resend, failed_restarts, group_oom_kill_in_lab, on_debian_12)
 
 

@@ -1,6 +1,7 @@
 #include "app/mount/supervisor.h"
 
 #include <poll.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
@@ -28,12 +29,41 @@ constexpr u32 kAttemptsToCommit = 3;  // after the mount has ended
 constexpr double kThreadsEndSeconds = 10;
 constexpr int kLaunchAgainMilliseconds = 200;
 
+// A killed process frees its memory last. Until then its cgroup may be full, and an allocation would get the
+// supervisor killed too, unless it is exempt. So the supervisor first frees memory of its own.
+class MemoryReserve {
+ public:
+  MemoryReserve() = default;
+  MemoryReserve(const MemoryReserve&) = delete;
+  MemoryReserve& operator=(const MemoryReserve&) = delete;
+  ~MemoryReserve() { release(); }
+
+  void acquire() {
+    if (begin_ != MAP_FAILED) return;
+    begin_ =
+        ::mmap(nullptr, kBytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
+  }
+  void release() {
+    if (begin_ != MAP_FAILED) ::munmap(std::exchange(begin_, MAP_FAILED), kBytes);
+  }
+
+ private:
+  static constexpr std::size_t kBytes = 1 << 20;
+  void* begin_ = MAP_FAILED;
+};
+
+// A listing of /proc can omit threads while others end. It is complete if it has as many as there were
+// before.
+bool has_active_thread(pid_t process) {
+  const std::size_t count = thread_count(process);
+  const std::vector<int> threads = numbers_in(fmt::format("/proc/{}/task", process));
+  return threads.size() < count || std::ranges::any_of(threads, may_still_act);
+}
+
 // Its exit may wait for the answer to a request, so this cannot wait for that.
 void wait_for_threads(pid_t process) {
   const double deadline = monotonic_seconds() + kThreadsEndSeconds;
-  while (std::ranges::any_of(numbers_in(fmt::format("/proc/{}/task", process)), may_still_act) &&
-         monotonic_seconds() < deadline)
-    std::this_thread::sleep_for(500us);
+  while (has_active_thread(process) && monotonic_seconds() < deadline) std::this_thread::sleep_for(500us);
 }
 
 // Starts a process with one end of a new link, and puts the other end into `held`.
@@ -68,13 +98,16 @@ void supervise(HeldDescriptors held, MountLife& life, u32 number, const std::str
     environment.push_back(fmt::format("{}={}", kOomVariable, adjustment));
   std::ofstream("/proc/self/oom_score_adj") << -1000;  // then memory.oom.group spares this process
   std::size_t attempts = 0;
+  MemoryReserve reserve;
   for (std::optional<u32> restarts;;) {
+    reserve.acquire();
     std::array<pollfd, 3> events{
         {{held[kHeldLink], 0, 0}, {signals, POLLIN, 0}, {held[kHeldUpgradesIn], POLLIN, 0}}};
     if (::poll(events.data(), events.size(), held[kHeldLink] < 0 ? 0 : -1) < 0) continue;
     if (events[1].revents != 0) take_signal(signals, life);
     if (events[2].revents != 0) accept_upgrade(held, mount_point, environment);
     if (events[0].revents == 0 && held[kHeldLink] >= 0) continue;
+    reserve.release();
     ::close(std::exchange(held[kHeldLink], -1));
     if (life.supervisor != number || life.phase == MountPhase::starting) return;
     if (life.ends_with_server && life.is_settled()) break;

@@ -123,6 +123,11 @@ bool may_still_act(u32 thread) {
   return state == "R" || (state == "S" && (flags & (kExiting | kSignaled)) == 0);
 }
 
+std::size_t thread_count(u32 process) {
+  constexpr int kThreads = 20;
+  return std::strtoull(stat_field(process, kThreads).c_str(), nullptr, 10);
+}
+
 int parent_of(u32 thread) { return std::atoi(value_of(status_of(thread), "PPid").c_str()); }
 
 u32 peer_of(int connection) {

@@ -16,6 +16,8 @@ inline bool is_being_killed(u32 thread) { return is_ending(thread).value_or(fals
 // A thread of a killed process may be within a read of /dev/fuse. One that sleeps in its exit, or on a lock
 // of the kernel, touches neither requests nor records any more.
 bool may_still_act(u32 thread);
+// Only for a process that exits. Returns 0 if it is gone.
+std::size_t thread_count(u32 process);
 int parent_of(u32 thread);    // 0: unknown
 u32 peer_of(int connection);  // the process at the other end of a local socket; 0: unknown
 // Whether that process has all of this one's, in the same user namespace. No other may give it code to run.
