@@ -106,11 +106,7 @@ pid_t start(const Command& command, int output) {
 
 Outcome run(const Command& command, Deadline deadline) {
   // Not a pipe, because a mount process keeps its standard error.
-  const Descriptor output(command.log.empty()
-                              ? ::memfd_create("output", MFD_CLOEXEC)
-                              : ::open(command.log.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600),
-                          "open the output of " + command.words[0]);
-  const auto earlier = static_cast<std::size_t>(checked(::lseek(output.fd, 0, SEEK_END), "lseek"));
+  const Descriptor output(::memfd_create("output", MFD_CLOEXEC), "memfd_create");
   const pid_t child = start(command, output.fd);
   const Descriptor process(::syscall(SYS_pidfd_open, child, 0), "pidfd_open");
   pollfd end{.fd = process.fd, .events = POLLIN};
@@ -127,7 +123,7 @@ Outcome run(const Command& command, Deadline deadline) {
     if (!command.must_finish && ::kill(child, SIGKILL) == 0) wait(std::chrono::milliseconds(200));
     std::thread([child] { ::waitpid(child, nullptr, 0); }).detach();
   }
-  out.output = read_file("/proc/self/fd/" + std::to_string(output.fd)).erase(0, earlier);
+  out.output = read_file("/proc/self/fd/" + std::to_string(output.fd));
   out.output.erase(out.output.find_last_not_of('\n') + 1);
   return out;
 }

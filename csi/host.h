@@ -25,7 +25,6 @@ struct Command {
   std::vector<std::string> variables;  // NAME=VALUE; of the driver's own it gets only PATH
   std::vector<fs::path> cgroups;       // that it moves to
   bool must_finish = false;            // neither the deadline nor the driver's end kills it
-  fs::path log;  // if set, the output is appended to this file, where it outlasts the driver
 };
 struct Outcome {
   std::optional<int> status;  // nothing: it has not ended by the deadline

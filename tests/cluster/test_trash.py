@@ -69,15 +69,18 @@ def own_files_come_back(pg):
     as_user("restore", path)
     check(open(path).read() == "kept" and os.stat(path).st_uid == user, "a user's file came back changed")
     # The kernel may cache that a name is absent, and the mount itself does a user's restore.
-    for name, make in (("file", Path.touch), ("directory", Path.mkdir)):
+    for name, make in (("file", Path.touch), ("directory", Path.mkdir)) * 8:
         entry = Path(home, name)
         make(entry)
         os.chown(entry, user, user)
         must(["rm", "-r", entry])
         must(["sync", home])
         check(not entry.exists(), f"the {name} was not removed")
+        before = os.stat(home).st_mtime_ns
         as_user("restore", "--recursive", str(entry))
+        check(os.stat(home).st_mtime_ns != before, f"the restore of a {name} leaves the old mtime")
         check(entry.exists(), f"a restored {name} is missing when the command has returned")
+        entry.rename(f"{entry}-{before}")
     must(["rm", "-r", home], 30)
 
 

@@ -217,13 +217,13 @@ Task<Result<InodeId>> Trash::make_directory(std::string path, Trashed like) {
   node.mode = 0700;
   node.caller = caller_;
   const Inode made = co_await files_.make_directory(node);
-  co_await files_.caching().revoke_name(node.parent, node.name);
   found_[path] = made.id;
   if (like.removed != meta::Hlc{}) {
     const Buffer mark = Buffer::copy_of(unfinished_mark(like));
     (void)co_await files_.set_xattr(made.id, kUnfinishedXattr, mark, meta::XattrMode::set, caller_).result();
   }
   made_[path] = std::move(like);
+  co_await files_.caching().revoke_name(node.parent, node.name);  // after the mark, because it can wait
   co_return made.id;
 }
 

@@ -87,6 +87,8 @@ InodeId CacheAccess::place_of(InodeId parent, const std::string& name) const {
 
 Task<void> CacheAccess::revoke_name(InodeId parent, std::string name) {
   co_await state_.cache->revoke(place_of(parent, name), Recalled::not_held);
+  state_.cache->on_own_change(parent);
+  co_await state_.cache->catch_up();
 }
 
 std::vector<InodeId> CacheAccess::fragments_of(InodeId directory) const {
