@@ -75,7 +75,19 @@ def after_repair(work):
     pg.destroy()
 
 
+def opened(work):
+    cluster, where = lose_cluster(work, "open"), Path(work, "opened")
+    where.mkdir()
+    done = must([claudefs(), "tier", "open", "--cluster", cluster.pg.cluster_file, *cluster.bucket.options(),
+                 "--directory", work, "--volume", "scratch", where], 120,
+                env=clean_environment(work) | cluster.bucket.environment())
+    lost = unreadable(where)
+    must([claudefs(), "umount", where])
+    check(lost and "not in this backup" in done.err, f"{lost} cannot be read, and `tier open` says: {done.err}")
+    cluster.pg.destroy()
+
+
 def run(context):
-    for step in (after_setup, after_repair):
+    for step in (after_setup, after_repair, opened):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, context.work, limit=420)

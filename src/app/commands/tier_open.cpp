@@ -56,6 +56,12 @@ runtime::Task<Result<void>> show(runtime::Reactor& reactor, CopyServer& server, 
   if (report.damaged_backups != 0)
     fmt::print(stderr, "Newer backups that were skipped because they lack objects: {}.\n",
                report.damaged_backups);
+  if (report.lost_segments != 0)
+    fmt::print(stderr, "Warning: at least {} of content is not in this backup, and reading it fails.\n",
+               format_size(report.lost_bytes));
+  if (report.complete_at != meta::Hlc{})
+    fmt::print(stderr, "This backup is incomplete. For the newest complete one, give --copy {}.\n",
+               copy_time(report.complete_at));
   MountDaemonOptions mount = mount_options(options, server.spec());
   mount.on_mounted = [on_mounted, at = report.at] { return on_mounted(at); };
   co_return co_await serve_mount(reactor, std::move(mount)).result();

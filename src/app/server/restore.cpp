@@ -45,12 +45,14 @@ void print_restore_report(const node::RestoreReport& report) {
         copy_time(report.bypassed_at));
   if (report.unmarked)
     fmt::print(
-        "Warning: run `claudefs fsck --repair` before anybody writes, or new files with lost content cannot "
-        "be read. Marking that content failed: {}\n",
+        "Warning: the search for lost content failed, so more may be lost than is stated here: {}\nRun "
+        "`claudefs fsck --repair` before anybody writes. It lists the files, and keeps new ones from "
+        "referring to lost content.\n",
         report.unmarked->to_string());
-  if (report.lost_segments == 0) return;
-  fmt::print("{} of content had not got to the store yet, and are lost: `claudefs fsck` says more.\n",
-             format_size(report.lost_bytes));
+  if (report.lost_segments == 0 && !report.unmarked) return;
+  if (report.lost_segments != 0)
+    fmt::print("{} of content had not got to the store yet, and are lost: `claudefs fsck` says more.\n",
+               format_size(report.lost_bytes));
   if (report.complete_at != meta::Hlc{})
     fmt::print("For the newest complete backup, restore again with --copy {}.\n",
                copy_time(report.complete_at));
