@@ -18,14 +18,6 @@
 namespace claudefs::csi {
 namespace {
 
-struct Descriptor {
-  Descriptor(long result, const std::string& what) : fd(static_cast<int>(checked(result, what))) {}
-  Descriptor(const Descriptor&) = delete;
-  Descriptor& operator=(const Descriptor&) = delete;
-  ~Descriptor() { ::close(fd); }
-  int fd;
-};
-
 std::vector<char*> pointers_to(std::vector<std::string>& texts) {
   std::vector<char*> out;
   for (std::string& text : texts) out.push_back(text.data());

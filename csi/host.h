@@ -2,6 +2,7 @@
 #pragma once
 
 #include <sys/types.h>
+#include <unistd.h>
 
 #include <cstdint>
 #include <filesystem>
@@ -14,6 +15,14 @@
 namespace claudefs::csi {
 
 namespace fs = std::filesystem;
+
+struct Descriptor {
+  Descriptor(long result, const std::string& what) : fd(static_cast<int>(checked(result, what))) {}
+  Descriptor(const Descriptor&) = delete;
+  Descriptor& operator=(const Descriptor&) = delete;
+  ~Descriptor() { ::close(fd); }
+  int fd;
+};
 
 std::string read_file(const fs::path& path);  // "" if it cannot be read
 std::string read_line(const fs::path& path);

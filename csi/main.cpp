@@ -16,6 +16,7 @@
 #include "helper.h"
 #include "node.h"
 #include "server.h"
+#include "upgrade.h"
 
 namespace claudefs::csi {
 namespace {
@@ -216,6 +217,7 @@ int main(int argc, char** argv) try {
   const std::vector<std::string> words(argv + 1, argv + argc);
   const std::string first = words.empty() ? "" : words[0];
   if (first == "probe" || first == "bind") return run_helper(words);
+  if (first == "upgrade") return run_upgrade(words);
   if (first == "--version") return std::puts("claudefs-csi " CSI_VERSION) < 0;
   if (std::ranges::count(words, "--help") != 0 || first == "-h") return std::fputs(kUsage, stdout) < 0;
   serve(parse_flags(words));

@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "sealing.h"
+#include "upgrade.h"
 
 namespace claudefs::csi {
 namespace {
@@ -17,7 +18,7 @@ using namespace std::chrono_literals;
 constexpr int kRecordVersion = 1;
 constexpr auto kCredentialKept = 7 * 24h;  // Kubernetes may stage a volume again without attaching it again
 constexpr std::uint64_t kDefaultCacheBytes = 64 << 20, kMinCacheBytes = 1 << 20;
-constexpr const char* kUpgradeLog = "upgrade.log";
+constexpr const char* kStillUpgrading = "the mount's upgrade has not ended: see `claudefs status`";
 constexpr const char* kCrashed = "the mount process died, so writes that were not synced may be lost";
 constexpr const char* kRevoked = "the volume was detached while it was mounted, so writes may be lost";
 
@@ -240,25 +241,24 @@ void Staged::bind(const std::string& path, Deadline deadline) const {
   if (!done.output.empty()) log_line(id_ + ": " + done.output);
 }
 
-// A mount of 0.4.0 or earlier reports a loss to `mount --replace`, and then no longer to the unmount. That
-// command may outlast its deadline or the driver, so its status is not enough.
-void Staged::note_loss_at_upgrade() {
-  if (!loss.empty() || !read_file(directory_ / kUpgradeLog).contains("writes to the mount may be lost"))
-    return;
-  loss = "the mount has reported before its upgrade that writes may be lost: see " +
-         (directory_ / "log").string();
-  save();
+bool Staged::collect_upgrade() {
+  return csi::collect_upgrade(directory_, [this] {
+    if (loss.empty())
+      loss = "the mount's upgrade has not confirmed its writes, so they may be lost: see " +
+             (directory_ / "log").string();
+    save();
+  });
 }
 
 void Staged::upgrade(Deadline deadline) {
   if (executable_ == executable_stamp() || !is_mounted()) return;
-  Command command = claudefs({"mount", "--replace", staging});
+  require(collect_upgrade(), kStillUpgrading, Code::UNAVAILABLE);
+  Command command = claudefs({staging});
+  command.words.insert(command.words.begin(), {"/proc/self/exe", "upgrade", directory_});
   command.must_finish = true;
-  command.log = directory_ / kUpgradeLog;
   const Outcome done = run(command, deadline);
-  note_loss_at_upgrade();
-  require(done.status.has_value(), "the upgrade has not ended in time: see `claudefs status`",
-          Code::DEADLINE_EXCEEDED);
+  collect_upgrade();
+  require(done.status.has_value(), kStillUpgrading, Code::DEADLINE_EXCEEDED);
   require(done.status == 0, done.output, Code::UNAVAILABLE);
   executable_ = executable_stamp();
   save();
@@ -267,7 +267,7 @@ void Staged::upgrade(Deadline deadline) {
 
 void Staged::unmount(Deadline deadline) {
   if (is_mounted()) {
-    constexpr int kMayBeLostStatus = 3, kRevokedStatus = 4;
+    constexpr int kRevokedStatus = 4;
     const Outcome done = run(
         claudefs({"umount", "--detailed-status", "--timeout", seconds_until(deadline), staging}), deadline);
     // Unlike an outage or another refusal, a revocation is final.
@@ -287,8 +287,7 @@ void Staged::unmount(Deadline deadline) {
   // This detaches the copies that unrelated containers have inherited.
   if (has_process() && ::rmdir(staging.c_str()) == 0) ::mkdir(staging.c_str(), 0750);
   wait_for_exit(deadline);
-  note_loss_at_upgrade();
-  fs::remove(directory_ / kUpgradeLog);
+  require(collect_upgrade(), kStillUpgrading, Code::UNAVAILABLE);
   const std::string lost = std::exchange(loss, "");
   staging.clear();
   targets.clear();

@@ -55,7 +55,7 @@ class Staged {
   void wait_for_exit(Deadline deadline) const;
   void mount(Deadline deadline);
   bool must_replace(Deadline deadline);
-  void note_loss_at_upgrade();
+  bool collect_upgrade();
 
   const NodeSettings& settings_;
   std::string id_;

@@ -95,9 +95,12 @@ class Driver:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(int(pid), signal.SIGKILL)
 
-    def mount_pid(self, volume_id):
+    def record(self, volume_id):
         (record,) = (each for each in self.state.glob("volumes/*/record.json") if f'"{volume_id}"' in each.read_text())
-        return living(record.with_name("pid"))
+        return record
+
+    def mount_pid(self, volume_id):
+        return living(self.record(volume_id).with_name("pid"))
 
     def __getattr__(self, name):
         (method,) = (each for service in self.api.DESCRIPTOR.services_by_name.values() for each in service.methods

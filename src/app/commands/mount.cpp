@@ -17,6 +17,7 @@
 #include "app/mount/mount_options.h"
 #include "app/mount/mount_paths.h"
 #include "app/mount/passthrough_directory.h"
+#include "app/mount/unmount_sync.h"
 #include "app/mount/upgrade.h"
 #include "app/process/daemonizer.h"
 #include "app/process/log_output.h"
@@ -41,7 +42,7 @@ struct MountFlags : MountSettings {
   std::vector<std::string> mount_options;  // -o a,b=c
   unsigned timeout_seconds = 30;
   double attribute_cache = 0;
-  bool foreground = false, replace = false, recover = false, take_over = false;
+  bool foreground = false, replace = false, recover = false, take_over = false, detailed_status = false;
   // Flags that mount(8) passes to its helpers.
   bool read_only = false, fake = false, sloppy = false, verbose = false;
   std::string mount_namespace, type;
@@ -308,7 +309,7 @@ struct ReplaceOrder {
   MountFlags flags;
   static auto fields(auto& self) {
     return field_list(self.mounted.device, self.mounted.owner, self.flags.timeout_seconds, self.flags.daemon,
-                      self.flags.daemon.network.transport);
+                      self.flags.daemon.network.transport, self.flags.detailed_status);
   }
 };
 
@@ -383,9 +384,13 @@ Result<void> succeed(const MountFlags& given, TakenMount taken, Daemonizer& back
 }
 
 Result<void> upgrade(const ReplaceOrder& order, Daemonizer& background) {
-  TRY_ASSIGN(TakenMount taken, ask_for_mount(order.mounted, order.flags.timeout_seconds,
-                                             std::bind_front(successor_options, order.flags)));
-  return succeed(order.flags, std::move(taken), background);
+  Result<TakenMount> taken = ask_for_mount(order.mounted, order.flags.timeout_seconds,
+                                           std::bind_front(successor_options, order.flags));
+  // Up to here, this process may have the only report of a loss, so its death counts as one.
+  if (order.flags.detailed_status && (taken || taken.error().code != Errc::io_error))
+    background.set_command_failure_status(1);
+  if (!taken) return fail(taken.error());
+  return succeed(order.flags, std::move(*taken), background);
 }
 
 // `--recover` or `--take-over`.
@@ -443,6 +448,7 @@ Result<void> replace(MountFlags options) {
   if (options.foreground) return replace_in_foreground({now, options});
   TRY_ASSIGN(const int new_process,
              request_upgrade(now, where, options.timeout_seconds, wire::encode(ReplaceOrder{now, options})));
+  if (options.detailed_status) set_failure_status(kMayBeLost);
   Daemonizer::wait_and_end(new_process);
 }
 
@@ -550,6 +556,11 @@ void add_mount(Cli& cli) {
       ->capture_default_str();
   add_option(command, "pid-file", daemon.pid_file, "write the process id here");
   command->add_flag("--foreground", options->foreground, "do not go to the background");
+  command
+      ->add_flag("--detailed-status", options->detailed_status,
+                 "with --replace: exit with 3 if writes may be lost")
+      ->needs("--replace")
+      ->excludes("--foreground");
   command->add_flag("--wait-for-users", daemon.waits_for_users,
                     "after SIGTERM, serve until no program uses the mount, instead of for 10 s");
   command->add_flag("--root-squash", daemon.squash_root, "map root to the anonymous user (65534)");

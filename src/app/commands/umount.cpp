@@ -32,8 +32,6 @@ struct UmountFlags {
   std::string type;
 };
 
-constexpr int kMayBeLost = 3, kRevoked = 4;  // exit statuses with --detailed-status
-
 constexpr std::size_t kUsersShown = 5;
 // A program that has just ended may still hold the mount for a moment.
 constexpr int kTries = 10;

@@ -10,6 +10,8 @@
 
 namespace claudefs::app {
 
+constexpr int kMayBeLost = 3, kRevoked = 4;  // exit statuses with --detailed-status
+
 bool has_input_within(int connection, double seconds);  // or its end
 
 // In the mount process. Waits through any outage, until `*abandoned`.

@@ -36,6 +36,7 @@ struct TakenMount {
 };
 using OptionsFromSaved = std::function<Result<MountDaemonOptions>(const Buffer&)>;
 // The new process. It first tries the cluster with its options. The mount has paused when this returns.
+// Errors: io_error (an older release reports a loss, and does so only once).
 Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted, unsigned timeout_seconds,
                                  const OptionsFromSaved& options_from);
 // Gets the map from the seeds, and asks these shards. The second also asks shard 0, and blocks.

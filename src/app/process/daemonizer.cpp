@@ -3,8 +3,10 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
+#include <array>
 #include <cerrno>
 #include <cstdio>
 #include <utility>
@@ -15,6 +17,7 @@ namespace claudefs::app {
 namespace {
 
 constexpr std::string_view kReadyLine = "ready\n";
+constexpr char kStatusMark = '\1';  // one byte of status follows
 int failure_status = 1;
 
 }  // namespace
@@ -29,6 +32,10 @@ void Daemonizer::wait_and_end(int descriptor) {
     if (n < 0 && errno == EINTR) continue;
     if (n <= 0) break;
     told.append(chunk, static_cast<std::size_t>(n));
+  }
+  if (told.size() >= 2 && told[0] == kStatusMark) {
+    failure_status = static_cast<unsigned char>(told[1]);
+    told.erase(0, 2);
   }
   if (told.starts_with(kReadyLine)) {
     std::fputs(told.c_str() + kReadyLine.size(), stderr);
@@ -77,6 +84,11 @@ bool Daemonizer::tell(const std::string& what) {
   const bool heard = ::write(pipe, what.data(), what.size()) == static_cast<ssize_t>(what.size());
   ::close(pipe);
   return heard;
+}
+
+void Daemonizer::set_command_failure_status(int status) const {
+  const std::array message{kStatusMark, static_cast<char>(status)};
+  (void)::send(pipe_, message.data(), message.size(), MSG_NOSIGNAL);
 }
 
 bool Daemonizer::ready(const std::string& warnings) { return tell(std::string(kReadyLine) + warnings); }

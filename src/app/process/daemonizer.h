@@ -21,6 +21,9 @@ class Daemonizer {
   // Returns false if the waiting command has ended, so that nobody knows of this process.
   bool ready(const std::string& warnings = "");  // the command prints them
   void failed(const std::string& why);
+  // Overrides the waiting command's set_failure_status(). Call it at most once, and only after
+  // reporting_to().
+  void set_command_failure_status(int status) const;
 
  private:
   explicit Daemonizer(int pipe) : pipe_(pipe) {}
