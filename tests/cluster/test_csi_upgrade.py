@@ -78,6 +78,7 @@ def command_killed(driver, claim):
         os.kill(command, signal.SIGKILL)
         wait_for(lambda: "may be lost" in driver.record(claim.id).read_text(), 60, "the record of a possible loss")
         driver.kill()
+    driver_stays(driver, claim)
 
 
 def state_disk_full(driver, claim):
