@@ -51,8 +51,12 @@ struct Context {
   RenameRaces rename_races{env, dentries, options.kernel_checks_permissions};
   RenamedDentries renamed{env, fs, dentries, places};
   Revalidations revalidations{options, places, dentries};
-  // KernelInode::voidings when a thread's request was refused with ESTALE for new permissions.
-  std::map<std::pair<InodeId, u32>, u32> permission_retries{};
+  // A thread's request was refused with ESTALE for an inode's new permissions.
+  struct PermissionRetry {
+    u32 voidings = 0;               // KernelInode's, at that time
+    bool was_revalidation = false;  // then Linux repeats the lookup without checking again
+  };
+  std::map<std::pair<InodeId, u32>, PermissionRetry> permission_retries{};
   std::unique_ptr<OpenModes> passthrough{};  // null unless it was requested
   u64 random_id = env.random().next();       // tells this process from those of other mounts
   // The kernel holds the directory, and perhaps not in `parent`.

@@ -161,13 +161,19 @@ Task<Result<int>> CheckedRequest::check_new_permissions(InodeId inode) {
   if (known == nullptr || !known->permissions.are_in_doubt()) co_return ESTALE;
   // An ID mapping may give the caller rights that /proc does not show. Linux checks again after ESTALE, and
   // that check is right unless something has voided a reply since.
-  const auto retry = context_.permission_retries.extract({inode, header.pid});
+  auto retry = context_.permission_retries.extract({inode, header.pid});
   if (!retry) {
     if (context_.permission_retries.size() >= kMaxRetries) context_.permission_retries.clear();
-    context_.permission_retries[{inode, header.pid}] = known->voidings;
+    const bool revalidates =
+        request_.opcode() == FUSE_LOOKUP && context_.dentries.find({inode, request_.names[0]}) != nullptr;
+    context_.permission_retries[{inode, header.pid}] = {known->voidings, revalidates};
     co_return ESTALE;
   }
-  if (retry.mapped() != known->voidings || known->is_updating ||
+  if (std::exchange(retry.mapped().was_revalidation, false)) {
+    context_.permission_retries.insert(std::move(retry));
+    co_return ESTALE;
+  }
+  if (retry.mapped().voidings != known->voidings || known->is_updating ||
       known->permissions.differ_from(Ownership::of(now.inode)))
     co_return EACCES;
   known->permissions.confirm();

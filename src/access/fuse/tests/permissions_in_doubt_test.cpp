@@ -47,6 +47,14 @@ TEST_F(PermissionsInDoubtTest, LinuxMustCheckALookupAndAListingAgain) {
   EXPECT_EQ(ask(FUSE_OPENDIR, directory_, bytes_of(fuse_open_in{})).error, -ESTALE);
 }
 
+// Linux drops a dentry whose revalidation fails, and looks the name up within the same permission check.
+TEST_F(PermissionsInDoubtTest, TheLookupAfterARevalidationIsNoSecondCheck) {
+  chmod_remotely(directory_, 0700);
+  ASSERT_EQ(ask(FUSE_LOOKUP, directory_, name("file")).error, -ESTALE);
+  EXPECT_EQ(ask(FUSE_LOOKUP, directory_, name("file")).error, -ESTALE);
+  EXPECT_EQ(ask(FUSE_LOOKUP, directory_, name("file")).error, 0) << "this one follows a second check";
+}
+
 // The caller has rights through an ID mapping.
 TEST_F(PermissionsInDoubtTest, ASecondCheckThatNothingHasDisturbedEndsTheDoubt) {
   chmod_remotely(file_, 0600);
