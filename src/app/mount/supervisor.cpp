@@ -5,6 +5,7 @@
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -66,6 +67,16 @@ void wait_for_threads(pid_t process) {
   while (has_active_thread(process) && monotonic_seconds() < deadline) std::this_thread::sleep_for(500us);
 }
 
+// A thread that sleeps in its exit keeps the memory that the successor needs. Call this only when no thread
+// can act, because it would make a read of /dev/fuse fail, and with it a program's request.
+void release_memory(pid_t process) {
+  const int descriptor = static_cast<int>(::syscall(SYS_pidfd_open, process, 0));
+  if (descriptor < 0) return;
+  // It fails if the last thread has begun to free the memory.
+  if (::syscall(SYS_process_mrelease, descriptor, 0) != 0) wait_for_threads(process);
+  ::close(descriptor);
+}
+
 // Starts a process with one end of a new link, and puts the other end into `held`.
 Result<pid_t> launch_linked(HeldDescriptors& held, std::vector<std::string> arguments,
                             const std::vector<std::string>& environment) {
@@ -116,7 +127,9 @@ void supervise(HeldDescriptors held, MountLife& life, u32 number, const std::str
     if (attempts == kLaunchPauses.size() ||
         life.failed_restarts >= MountLife::kMaxFailedRestarts + kAttemptsToCommit)
       break;
-    wait_for_threads(life.server.exchange(0));
+    const pid_t dead = life.server.exchange(0);
+    wait_for_threads(dead);
+    release_memory(dead);
     std::this_thread::sleep_for(kLaunchPauses[attempts]);
     const std::vector<std::string> command{"claudefs", "mount", "--recover", std::to_string(::getpid()),
                                            mount_point};
