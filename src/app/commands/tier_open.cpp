@@ -57,8 +57,11 @@ runtime::Task<Result<void>> show(runtime::Reactor& reactor, CopyServer& server, 
     fmt::print(stderr, "Newer backups that were skipped because they lack objects: {}.\n",
                report.damaged_backups);
   if (report.lost_segments != 0)
-    fmt::print(stderr, "Warning: at least {} of content is not in this backup, and reading it fails.\n",
-               format_size(report.lost_bytes));
+    fmt::print(
+        stderr,
+        "Warning: at least {} of all volumes' content is not in this backup, and cannot be read. That is "
+        "expected of volumes with tier=off or tier=tiered.\n",
+        format_size(report.lost_bytes));
   if (report.complete_at != meta::Hlc{})
     fmt::print(stderr, "This backup is incomplete. For the newest complete one, give --copy {}.\n",
                copy_time(report.complete_at));
