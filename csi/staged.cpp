@@ -266,6 +266,7 @@ void Staged::upgrade(Deadline deadline) {
 }
 
 void Staged::unmount(Deadline deadline) {
+  require(collect_upgrade(), kStillUpgrading, Code::UNAVAILABLE);
   if (is_mounted()) {
     constexpr int kRevokedStatus = 4;
     const Outcome done = run(
@@ -287,7 +288,6 @@ void Staged::unmount(Deadline deadline) {
   // This detaches the copies that unrelated containers have inherited.
   if (has_process() && ::rmdir(staging.c_str()) == 0) ::mkdir(staging.c_str(), 0750);
   wait_for_exit(deadline);
-  require(collect_upgrade(), kStillUpgrading, Code::UNAVAILABLE);
   const std::string lost = std::exchange(loss, "");
   staging.clear();
   targets.clear();

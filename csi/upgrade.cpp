@@ -21,10 +21,8 @@ int run_upgrade(const std::vector<std::string>& words) {
   checked(::flock(directory.fd, LOCK_EX), "lock " + words[1]);
   const Descriptor marker(::openat(directory.fd, kMarker, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600),
                           "create " + words[1] + "/" + kMarker);
-  // With a timeout, the mount could give its report after the command has ended.
-  Command command{
-      .words = {words.at(2), "mount", "--replace", words.at(3), "--detailed-status", "--timeout", "0"},
-      .must_finish = true};
+  Command command{.words = {words.at(2), "mount", "--replace", words.at(3), "--detailed-status"},
+                  .must_finish = true};
   for (char** variable = environ; *variable != nullptr; ++variable) command.variables.emplace_back(*variable);
   int status = 0;
   checked(::waitpid(start(command, STDERR_FILENO), &status, 0), "waitpid");

@@ -446,10 +446,10 @@ Result<void> replace(MountFlags options) {
                             printable_path(where), now.owner));
   TRY(parse_transport(given.network));
   if (options.foreground) return replace_in_foreground({now, options});
-  TRY_ASSIGN(const int new_process,
+  TRY_ASSIGN(const RequestedUpgrade requested,
              request_upgrade(now, where, options.timeout_seconds, wire::encode(ReplaceOrder{now, options})));
-  if (options.detailed_status) set_failure_status(kMayBeLost);
-  Daemonizer::wait_and_end(new_process);
+  if (options.detailed_status && requested.is_from_older_release) set_failure_status(kMayBeLost);
+  Daemonizer::wait_and_end(requested.new_process);
 }
 
 Result<void> run(MountFlags options, bool for_mount8) {

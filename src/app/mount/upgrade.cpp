@@ -75,15 +75,17 @@ std::string root_directory_id() {
   return fmt::format("{}:{}", root.st_dev, root.st_ino);
 }
 
-Result<int> request_upgrade(const access::fuse::Mounted& mounted, const std::string& mount_point,
-                            unsigned timeout_seconds, const Buffer& options) {
+Result<RequestedUpgrade> request_upgrade(const access::fuse::Mounted& mounted, const std::string& mount_point,
+                                         unsigned timeout_seconds, const Buffer& options) {
   TRY_ASSIGN(const int program, executable_outside(mounted));
   // An older release sees one of the two queries. Without them it would list the whole trash.
   TRY_ASSIGN(
       const int connection,
       ask_mount(mounted, {.quota = {.asked = true}, .survival = true, .upgrade_from = root_directory_id()}));
   int upgrades = -1;  // none comes from a mount of an older release or of another container
-  TRY(receive_from_old_process(connection, timeout_seconds, &upgrades));
+  TRY_ASSIGN(const Buffer body, receive_from_old_process(connection, timeout_seconds, &upgrades));
+  const Result<MountAnswer> answer = wire::decode<MountAnswer>(body);
+  const bool is_older = !answer || answer->code != Errc::ok || !answer->quota.empty() || answer->survival;
   const auto environment = launch_environment(mount_point, [&](std::string_view directory) {
     return directory.starts_with('/') && !leads_into(mount_point, std::string(directory));
   });
@@ -99,7 +101,7 @@ Result<int> request_upgrade(const access::fuse::Mounted& mounted, const std::str
   else
     start_new_process(ends[1], mount_point, environment);
   for (const int descriptor : {program, connection, upgrades, ends[1]}) ::close(descriptor);
-  return ends[0];
+  return RequestedUpgrade{ends[0], is_older};
 }
 
 void accept_upgrade(const HeldDescriptors& held, const std::string& mount_point,

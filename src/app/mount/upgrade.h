@@ -9,10 +9,13 @@ namespace claudefs::app {
 // Identifies this process's root directory. An executable from another one may need that one's libraries.
 std::string root_directory_id();
 
-// The command. The mount's supervisor starts this executable; if it cannot, this process does. Returns a
-// socket to the new process, which reads `options` from it, and reports there as a Daemonizer does.
-Result<int> request_upgrade(const access::fuse::Mounted& mounted, const std::string& mount_point,
-                            unsigned timeout_seconds, const Buffer& options);
+struct RequestedUpgrade {
+  int new_process = -1;  // a socket, from which it reads `options`, and where it reports as a Daemonizer does
+  bool is_from_older_release = false;  // of 0.4.0 or earlier
+};
+// The command. The mount's supervisor starts this executable; if it cannot, this process does.
+Result<RequestedUpgrade> request_upgrade(const access::fuse::Mounted& mounted, const std::string& mount_point,
+                                         unsigned timeout_seconds, const Buffer& options);
 
 // The supervisor, when `held[kHeldUpgradesIn]` is readable.
 void accept_upgrade(const HeldDescriptors& held, const std::string& mount_point,
