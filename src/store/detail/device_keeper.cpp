@@ -369,7 +369,8 @@ Task<void> DeviceKeeper::write_tables() {
       if (!leaving_.empty()) asked_ = std::max(asked_, leaving_.back().turn);
     }
     if (has_work()) {
-      const Result<void> written = co_await take_turn().result();
+      Task<Result<void>> turn = block_ != nullptr ? fail_if_pool_is_full(take_turn()) : take_turn();
+      const Result<void> written = co_await std::move(turn).result();
       if (!written) {
         broken_ = Error{Errc::io_error, written.error().text};
         room_.notify_all();
