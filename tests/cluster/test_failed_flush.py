@@ -1,12 +1,14 @@
 """A disk refuses writes for a moment, and the server is restarted. The page cache then shows records that the disk never got.
 
 The node's ext4 lies in a file on a full tmpfs, so that writes into holes of that file fail."""
+import atexit
 import glob
 import os
 import re
 import shutil
 import signal
 import threading
+from pathlib import Path
 
 from lib import IS_ROOT, Failure, Playground, Skip, call, check, must, noise, wait_for
 
@@ -33,6 +35,11 @@ class FailingDisk:
         reserved = re.findall(r"(\d+)\.\. *\d+: *(\d+):[ \d:]*[a-z,]*unwritten", must(["filefrag", "-e", file]).out)
         check(reserved, "%s has no reserved blocks" % file)
         blocks = [int(first) + i for first, count in reserved for i in range(int(count))]
+        # A loop device may report success for a request of which only the first blocks were written.
+        device = os.stat(self.path).st_dev
+        limit = Path("/sys/dev/block/%d:%d/queue/max_sectors_kb" % (os.major(device), os.minor(device)))
+        atexit.register(limit.write_text, limit.read_text())  # it outlasts the attachment
+        limit.write_text(str(BLOCK // 1024))
         must(["fallocate", "--punch-hole", "--offset", str(blocks[GOOD_BLOCKS] * BLOCK), "--length", str(BLOCK), self.image])
         must(["mount", "-o", "remount,size=%d" % shutil.disk_usage(self.memory).used, self.memory])
 
