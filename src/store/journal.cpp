@@ -122,7 +122,10 @@ class LogJournal final : public Journal {
     const Result<void> checked = co_await log_->verify(file).result();
     if (checked || checked.error().code != Errc::corrupt || CFS_MUTANT(store_scrub_keeps_journal_file))
       co_return checked;
-    if (file == log_->current_file()) log_->roll();
+    if (file == log_->current_file()) {
+      log_->roll();
+      rolled_from_ = file;
+    }
     index_.know_file(file);
     work_.notify_one();
     co_return checked;
@@ -205,11 +208,16 @@ class LogJournal final : public Journal {
   // be removed.
   Task<void> maintain() {
     while (!stopping_) {
+      if (rolled_from_ != log_->current_file()) rolled_from_.reset();
       co_await remove_dead_files();
       if (stopping_) co_return;
       bool moved = is_full();
       if (moved) moved = co_await move_oldest_forward();
-      if (!moved) co_await work_.wait();
+      if (moved) continue;
+      if (rolled_from_)  // an idle log begins its next file later, and does not say so
+        (void)co_await work_.wait_until(env_.now() + 1s);
+      else
+        co_await work_.wait();
     }
   }
 
@@ -283,6 +291,7 @@ class LogJournal final : public Journal {
   std::set<SegmentId> dropping_;
   std::map<SegmentId, u32> appending_;  // appends under way
   u64 appending_bytes_ = 0;
+  std::optional<u32> rolled_from_;  // a damaged file that may still be the current one
   bool stopping_ = false;
   runtime::Condition work_;
   runtime::Scope scope_;

@@ -10,6 +10,7 @@
 
 #include "sim/run.h"
 #include "store/detail/journal_index.h"
+#include "store/tests/support.h"
 
 namespace claudefs::store {
 namespace journal_test {
@@ -241,6 +242,27 @@ TEST(JournalIndex, ADropIsKeptWhileAnOlderFileMentionsTheSegment) {
   index.forget_file(1);
   EXPECT_TRUE(index.is_dead(2));
   EXPECT_TRUE(index.is_dead(3));
+}
+
+Task<Result<bool>> removes_damaged_file(runtime::Env& env, std::string directory) {
+  const std::unique_ptr<Journal> journal = co_await Journal::open(env, directory, kLimit);
+  co_await journal->append(SegmentId{1}, 0, std::vector<Buffer>(1, bytes_of(SegmentId{1}, 0, 100)));
+  co_await journal->drop(SegmentId{1});
+  const u32 number = journal->files().back().number;
+  const std::string path = fmt::format("{}/{:08x}.log", directory, number);
+  flip_bit(path, 0, 0);
+  const Result<void> checked = co_await journal->verify(number).result();
+  EXPECT_TRUE(!checked && checked.error().code == Errc::corrupt);
+  for (int round = 0; round < 200 && std::filesystem::exists(path); ++round)
+    co_await env.executor().sleep(100ms);
+  co_await journal->stop();
+  co_return !std::filesystem::exists(path);
+}
+
+TEST(Journal, ADamagedFileIsRemovedAlsoIfNothingMoreIsWritten) {
+  const TemporaryDirectory directory;
+  const auto reactor = make_reactor();
+  EXPECT_TRUE(store::run(*reactor, removes_damaged_file(reactor->env(), directory.path())).value());
 }
 
 }  // namespace journal_test
