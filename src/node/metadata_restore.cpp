@@ -96,7 +96,6 @@ class Restore {
   // repeated then, so a later failure is only reported.
   Task<Result<RestoreReport>> finish() {
     co_await for_all_shards("ending", &Restore::end);
-    if (parts_.only_reads) co_return report_;
     parts_.progress("marking lost content", 0, 0);
     const Result<data::LostContent> marked =
         co_await data::mark_unrestored_chunks(parts_.env, parts_.router).result();

@@ -56,6 +56,9 @@ runtime::Task<Result<void>> show(runtime::Reactor& reactor, CopyServer& server, 
   if (report.damaged_backups != 0)
     fmt::print(stderr, "Newer backups that were skipped because they lack objects: {}.\n",
                report.damaged_backups);
+  if (report.unmarked)
+    fmt::print(stderr, "Warning: this backup may lack content, and the search for it failed: {}\n",
+               report.unmarked->to_string());
   if (report.lost_segments != 0)
     fmt::print(
         stderr,
