@@ -1,6 +1,7 @@
 """An unmount succeeds only when all writes are durable, and a mount process outlasts an outage to commit them."""
 import contextlib
 import ctypes
+import itertools
 import os
 import shutil
 import signal
@@ -183,11 +184,13 @@ def older_conflict(pg):
     """A mount of an earlier release reports a conflict to `mount --replace`, and then to nobody."""
     releases = {name: release(name) for name in ("CLAUDEFS_LATEST", "CLAUDEFS_0_4_0")}
     pg = Playground(pg.work, "older", nodes=1, size="1GiB").up().admit_older_clients()
-    for name, older in releases.items():
+    for (variable, older), (flags, code) in itertools.product(releases.items(), [([], 1), (["--detailed-status"], 3)]):
+        name = f"{variable}-{code}"
         with mock.patch.dict(os.environ, CLAUDEFS_BIN=older):
             job = Job(pg, name, "uring=off")
         lose_write(pg, job.pid(), job.directory / "contested", Path(pg.mount, name, "contested"))
-        one_line(call([claudefs(), "mount", "--replace", job.mount]), "may be lost", "changes conflicted", code=1)
+        refused = call([claudefs(), "mount", "--replace", job.mount, *flags])
+        one_line(refused, "may be lost", "changes conflicted", code=code)
         must([claudefs(), "mount", "--replace", job.mount])
         pg.umount(job.mount)
         for recovery in Path(pg.mount).glob("lost+found-*"):
