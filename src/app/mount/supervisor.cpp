@@ -61,10 +61,13 @@ bool has_active_thread(pid_t process) {
   return threads.size() < count || std::ranges::any_of(threads, may_still_act);
 }
 
-// Its exit may wait for the answer to a request, so this cannot wait for that.
-void wait_for_threads(pid_t process) {
+// Its exit may wait for the answer to a request, so this cannot wait for that. Returns false if a thread
+// may still act.
+bool wait_for_threads(pid_t process) {
   const double deadline = monotonic_seconds() + kThreadsEndSeconds;
-  while (has_active_thread(process) && monotonic_seconds() < deadline) std::this_thread::sleep_for(500us);
+  for (; has_active_thread(process); std::this_thread::sleep_for(500us))
+    if (monotonic_seconds() >= deadline) return false;
+  return true;
 }
 
 // A thread that sleeps in its exit keeps the memory that the successor needs. Call this only when no thread
@@ -127,9 +130,7 @@ void supervise(HeldDescriptors held, MountLife& life, u32 number, const std::str
     if (attempts == kLaunchPauses.size() ||
         life.failed_restarts >= MountLife::kMaxFailedRestarts + kAttemptsToCommit)
       break;
-    const pid_t dead = life.server.exchange(0);
-    wait_for_threads(dead);
-    release_memory(dead);
+    if (const pid_t dead = life.server.exchange(0); wait_for_threads(dead)) release_memory(dead);
     std::this_thread::sleep_for(kLaunchPauses[attempts]);
     const std::vector<std::string> command{"claudefs", "mount", "--recover", std::to_string(::getpid()),
                                            mount_point};
